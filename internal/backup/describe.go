@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"keyward/internal/base/terminal"
+	"keyward/internal/diagnosis"
 )
 
 // maxDescribed limits the files of each kind that get a warning.
@@ -48,6 +49,25 @@ func (l LeftBehind) Warnings() (lines []string) {
 	lines = append(lines, describeHidden(l.Hidden)...)
 	add(l.Newer, "there is a newer backup: %s (%s)")
 	return lines
+}
+
+// ReturnAdvice says how to add the keys that the restore of a file has left behind, or is "". command
+// completes the words of a command for the restored installation.
+func (l LeftBehind) ReturnAdvice(file string, command func(words ...string) string) string {
+	const maxCommands = 3
+
+	var text string
+	for _, newer := range l.Newer[:min(len(l.Newer), maxCommands)] {
+		text += "\n  " + command(diagnosis.ReturnKeysCommand(newer.Path)...)
+	}
+	if l.Hidden.Later > 0 {
+		text += "\n  " + command(diagnosis.ReturnKeysCommand(DestinationOf(file), "--as-of", "LATER-TIME")...)
+	}
+
+	if text == "" {
+		return ""
+	}
+	return "To add the keys that only later backups contain, run this while the installation is running:" + text
 }
 
 // Instant formats a time so that it can be pasted after --as-of.

@@ -53,6 +53,9 @@
 //	check.go     Check: a trial restore that opens every key
 //	manifests.go the keys of clusters in a check
 //	restorekeys.go RestoreKeys: the repair of single keys
+//	strandedkeys.go KeyReturn: the keys in a file that an installation lacks
+//	candidates.go their records and key material
+//	returnkeys.go sending them to the installation
 //	search.go    SearchFiles: the files that contain a key
 //	searchversions.go the same for earlier versions in a bucket
 //	scratch.go   temporary directories

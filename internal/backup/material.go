@@ -20,10 +20,14 @@ type materialID [16]byte
 // materialSet has the key material in a file.
 type materialSet map[materialID]bool
 
-func (m materialSet) add(names ...string) {
+func identify(names []string) materialID {
 	sum := sha256.Sum256([]byte(strings.Join(names, " ")))
-	m[materialID(sum[:16])] = true
+	return materialID(sum[:16])
 }
+
+func (m materialSet) add(names ...string) { m[identify(names)] = true }
+
+func (m materialSet) has(names ...string) bool { return m[identify(names)] }
 
 // contains reports whether m has all members of other.
 func (m materialSet) contains(other materialSet) bool {

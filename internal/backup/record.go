@@ -50,6 +50,9 @@ type record struct {
 
 func (r record) complete() bool { return len(r.Gaps) == 0 && !r.Damaged && len(r.Omitted) == 0 }
 
+// isSound reports whether the backup has verified all records, and found none corrupted.
+func (r record) isSound() bool { return r.Proved && !r.Damaged }
+
 // maxOmissions keeps a record below the 1 MiB that archive/tar allows for a header.
 const maxOmissions = 100
 

@@ -53,7 +53,8 @@ type Restoration struct {
 	// Progress is as in installation.Config.
 	Progress func(step string, usual time.Duration)
 
-	standalone bool // a continuous backup gets nothing from a full one
+	standalone bool          // a continuous backup gets nothing from a full one
+	root       *rootkey.Ring // optional: ListDirectory tries it before the seal
 }
 
 // Restored describes an installation that was made from a backup.

@@ -27,7 +27,7 @@ func RestoreKeys(ctx context.Context, r KeyRestoration) error {
 	return installation.RepairKeys(ctx, r.Config, func(root *rootkey.Ring, repair installation.RepairFunc) error {
 		file := &archive{storage: r.Storage}
 		return file.withDatabase(ctx, r.File, root, func(from *installation.Installation) error {
-			return r.restore(ctx, from, file.record.Proved && !file.record.Damaged, repair)
+			return r.restore(ctx, from, file.record.isSound(), repair)
 		})
 	})
 }

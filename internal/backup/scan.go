@@ -53,6 +53,9 @@ func ListDirectory(ctx context.Context, r Restoration) (*Listing, error) {
 	}
 
 	s := scanner{opener: opener, failures: make(map[string][]error), storage: r.Storage}
+	if r.root != nil {
+		s.roots = append(s.roots, r.root)
+	}
 	for _, path := range paths {
 		if err := s.scan(ctx, path); err != nil {
 			return nil, err

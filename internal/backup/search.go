@@ -17,6 +17,7 @@ import (
 	"keyward/internal/base/hardening"
 	"keyward/internal/base/rootkey"
 	"keyward/internal/base/terminal"
+	"keyward/internal/diagnosis"
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/installation"
 	"keyward/internal/operator"
@@ -32,6 +33,8 @@ type Search struct {
 	Storage             *Storage
 	Known               []operator.BackupFile
 	More                []string // other files, or directories with files
+	// Deleted is set if the installation has no record of the KMS key.
+	Deleted bool
 	// Forget is called with the IDs of the known files that were not found, which then get no place, and with their descriptions. It may be nil.
 	Forget func(ids []string, described []operator.KeyPlace) error
 }
@@ -65,28 +68,46 @@ func SearchFiles(ctx context.Context, s Search) (places []operator.KeyPlace, err
 	}
 	found := make(map[string]bool) // IDs
 	searched := 0
-	search := func(storage *Storage, path string) operator.KeyPlace {
+	var source returnSource
+	search := func(storage *Storage, path string, asOf time.Time) operator.KeyPlace {
 		searched++
 		s.Progress(fmt.Sprintf("searching backup file %d of %d", searched, len(paths)+len(versions)), 0)
 
 		file := searchedFile{path: path, archive: archive{storage: storage}}
 		failed := file.withDatabase(ctx, path, root, func(i *installation.Installation) error { return file.read(ctx, i, &s.Key) })
 		found[file.record.ID] = true
+		source.consider(&file, len(places), asOf)
 		return file.place(failed)
 	}
 
 	for _, path := range paths {
 		if !s.Storage.isDeleted(path) {
-			places = append(places, search(s.Storage, path))
+			places = append(places, search(s.Storage, path, time.Time{}))
 		}
 	}
 	for _, v := range versions {
-		places = append(places, v.describe(search(s.Storage.pinnedTo(v), v.path)))
+		places = append(places, v.describe(search(s.Storage.pinnedTo(v), v.path, v.Ended)))
 	}
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
+	if s.Deleted && source.words != nil {
+		places[source.place].ReturnCommand = terminal.Command(append(source.words, "--key", s.Key.KmsKeyID)...)
+	}
 	return s.addMissing(places, found)
+}
+
+// returnSource is the newest file from which a KMS key can return.
+type returnSource struct {
+	made  time.Time
+	place int      // the index among the results
+	words []string // of the command
+}
+
+func (s *returnSource) consider(f *searchedFile, place int, asOf time.Time) {
+	if f.hasRecord && len(f.material)+len(f.held) > 0 && !f.made.Before(s.made) {
+		*s = returnSource{f.made, place, diagnosis.ReturnKeysCommand(f.path, AsOfArgs(asOf)...)}
+	}
 }
 
 // addMissing adds the known files whose IDs were not found, or forgets them.
@@ -222,6 +243,8 @@ type searchedFile struct {
 	material []string // of KMS keys
 	held     []hsmproto.ManifestKey
 	unlisted []string // IDs of backups of clusters without a manifest
+
+	hasRecord bool // of the KMS key
 }
 
 // withDatabase opens a file with the root key, extracts its database into a temporary directory, and calls read with it.
@@ -264,6 +287,7 @@ func (f *searchedFile) read(ctx context.Context, i *installation.Installation, q
 	if err != nil {
 		return err
 	}
+	f.hasRecord = len(records) > 0
 	for _, k := range records {
 		if k.InCluster() {
 			q.BackingKeyID = k.Material.BackingKeyID

@@ -127,7 +127,7 @@ func (t target) settle(ctx context.Context, i *installation.Installation, from *
 		return made, err
 	}
 	if err := errors.Join(
-		i.DB.PutSetting(ctx, installation.RestoreSetting, mark),
+		i.NoteRestore(ctx, mark, from.made),
 		fault.UnlessNoProof(cloudtrail.NoteRestore(ctx, i.DB.Trail())),
 		i.ResetBackupFiles(ctx, from.record.ID),
 	); err != nil {

@@ -107,25 +107,28 @@ func (c *chain) deletedKeys(wanted cause) (all []found) {
 		}
 		f.evidence = append(f.evidence, Evidence{Source: "cloudtrail:LookupEvents", Text: author})
 
-		f.needs.steps = []Step{
-			{Purpose: author + " If that was intended, stop the clients or configure them with another key."},
-			k.recovery(),
-		}
+		intended := Step{Purpose: author + " If that was intended, stop the clients or configure them with another key."}
+		f.needs.steps = append([]Step{intended}, k.recovery()...)
 		all = append(all, f)
 	}
 	return all
 }
 
-// recovery returns the step that explains whether the key's data can still be decrypted.
-func (k *DeletedKey) recovery() Step {
+// ReturnKeysCommand returns the words of the command that adds a backup's keys to a running installation.
+func ReturnKeysCommand(file string, flags ...string) []string {
+	return append([]string{"keyward", "admin", "restore-keys", "--file", file, "--missing"}, flags...)
+}
+
+// recovery returns the steps that bring the key back, if that is possible.
+func (k *DeletedKey) recovery() []Step {
 	if !k.Files.Known() && k.Files.Missing == nil { // AWS
-		return Step{Purpose: "A deleted KMS key cannot be restored, not even from a cluster backup. " +
-			"Only a related multi-Region key can still decrypt its ciphertexts."}
+		return []Step{{Purpose: "A deleted KMS key cannot be restored, not even from a cluster backup. " +
+			"Only a related multi-Region key can still decrypt its ciphertexts."}}
 	}
 
 	text := "keyward has no record of a backup file that was created while the key existed. Data encrypted with the " +
 		"key is unrecoverable unless you have a backup file, a database backup or a related multi-Region key."
-	if file := k.bestFile(); file != nil {
+	if file := k.newestFile(); file != nil {
 		text = fmt.Sprintf("The backup file of %s (%s) predates the deletion and may contain the key.",
 			date(file.Begun), file.Place)
 	} else if k.Files.Missing != nil {
@@ -133,31 +136,22 @@ func (k *DeletedKey) recovery() Step {
 			"Backup files were not checked: " + strings.TrimSuffix(k.Files.Missing.Why, ".") + "."
 	}
 
-	return Step{
+	return []Step{{
 		Purpose: text + " Search for remaining copies of the key.",
-		Cost: "To decrypt the data, restore a backup that contains the key as a separate installation " +
-			"(docs/operations/restore.md). If you restore over this installation, you lose all " +
-			"keys created since the backup.",
 		Command: terminal.Command("keyward", "admin", "locate-key", k.ARN),
-	}
+	}, {
+		Purpose: "Bring the key back from a backup file that contains it. Replace FILE with that file's path.",
+		Cost:    "The key returns disabled, with its former policy and grants. Other keys are not affected.",
+		Command: terminal.Command(ReturnKeysCommand("FILE", "--key", k.ARN)...),
+	}}
 }
 
-// bestFile returns the newest backup file from the key's lifetime, or nil. It prefers one from
-// before the deletion was scheduled, because a restored installation would delete the key again.
-func (k *DeletedKey) bestFile() *BackupFile {
-	if k.Scheduled != nil {
-		if file := k.newestFileBefore(k.Scheduled.Time); file != nil {
-			return file
-		}
-	}
-	return k.newestFileBefore(k.Deleted)
-}
-
-func (k *DeletedKey) newestFileBefore(limit time.Time) (newest *BackupFile) {
+// newestFile returns the newest backup file from the key's lifetime, or nil.
+func (k *DeletedKey) newestFile() (newest *BackupFile) {
 	created := k.Created.Truncate(time.Second) // the precision of Begun
 
 	for _, file := range k.Files.Value {
-		suitable := !file.Removed && !file.Begun.Before(created) && file.Begun.Before(limit)
+		suitable := !file.Removed && !file.Begun.Before(created) && file.Begun.Before(k.Deleted)
 		if suitable && (newest == nil || file.Begun.After(newest.Begun)) {
 			newest = &file
 		}

@@ -11,6 +11,7 @@ import (
 	"keyward/internal/base/arn"
 	"keyward/internal/base/rootkey"
 	"keyward/internal/base/terminal"
+	"keyward/internal/diagnosis"
 	"keyward/internal/systemd"
 )
 
@@ -88,6 +89,8 @@ func (h *host) backUpReplaced(ctx context.Context) error {
 	if file != "" {
 		h.printf("Saved the existing installation. To undo this restore:\n  %s\n",
 			terminal.Command("keyward", "setup", "--restore", file))
+		h.printf("To add only its newer keys to the restored installation:\n  %s\n",
+			terminal.Command(diagnosis.ReturnKeysCommand(file)...))
 	}
 	return ctx.Err()
 }

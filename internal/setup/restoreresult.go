@@ -32,6 +32,9 @@ func (h *host) restoreResult() (string, error) {
 	for _, warning := range h.describeLeftBehind() {
 		lines = append(lines, "warning: "+warning)
 	}
+	if advice := p.leftBehind.ReturnAdvice(p.file, terminal.Command); advice != "" {
+		lines = append(lines, advice)
+	}
 	if h.destination.unusable != nil {
 		lines = append(lines, "warning: "+h.describeMissingBackups())
 	} else {

@@ -88,7 +88,7 @@ func (c *BackupCommand) Run(ctx context.Context, env target.Env) error {
 	if c.Continuous {
 		return c.runContinuously(ctx, env)
 	}
-	i, err := c.connectToOrigin(ctx, env)
+	i, err := connectToOrigin(ctx, env, c.InstallationFlags, c.Database)
 	if errors.Is(err, fs.ErrNotExist) && !given.IsNamed(env) && env.Target.KeepsFiles() {
 		return cli.Hinted(fmt.Errorf("no installation found in %s", c.Data), "specify the data directory with --data DIR, "+
 			"or a multi-node installation's database with --database URL")
@@ -166,10 +166,10 @@ func (c *BackupCommand) installation(env target.Env) installation.Config {
 }
 
 // connectToOrigin is connect, but never takes a data directory's server for a node.
-func (c *BackupCommand) connectToOrigin(ctx context.Context, env target.Env) (*target.Connection, error) {
-	i, err := c.Connect(ctx, env)
+func connectToOrigin(ctx context.Context, env target.Env, flags target.InstallationFlags, database string) (*target.Connection, error) {
+	i, err := flags.Connect(ctx, env)
 	notOfShell := err == nil && i.Shell == nil
-	if c.Database != "" && env.Target.KeepsFiles() && (errors.Is(err, fs.ErrNotExist) || notOfShell) {
+	if database != "" && env.Target.KeepsFiles() && (errors.Is(err, fs.ErrNotExist) || notOfShell) {
 		return nil, cli.Hinted(errors.New("no keyward node endpoint is configured in this shell"), callNode)
 	}
 	return i, err

@@ -113,6 +113,9 @@ func (c *RestoreCommand) report(env target.Env, made backup.Restored) error {
 	reportNotes(env, made.Notes(c.Data))
 	backupchoice.ReportLeftBehind(env.Env, made.LeftBehind, "To restore another backup instead, "+
 		"repeat the command with that file, and a new data directory or database.")
+	if advice := made.LeftBehind.ReturnAdvice(c.File, c.returnCommand); advice != "" {
+		_, _ = fmt.Fprintln(env.Stderr, terminal.VisibleLines(advice))
+	}
 
 	next := "To start the installation:\n" + c.start(env)
 	if c.forChart {
@@ -125,6 +128,14 @@ func (c *RestoreCommand) report(env target.Env, made backup.Restored) error {
 		return cli.ExitStatus(cli.StatusIncomplete)
 	}
 	return err
+}
+
+// returnCommand completes a `keyward admin restore-keys` for the restored installation.
+func (c *RestoreCommand) returnCommand(words ...string) string {
+	if c.S3Config != "" && !c.forChart {
+		words = append(words, "--s3-config", c.S3Config)
+	}
+	return c.command(words[1:]...)
 }
 
 // again returns a command for the same backup. Without --as-of, its URL may refer to a forged one.

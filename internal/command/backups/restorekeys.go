@@ -1,16 +1,13 @@
 package backups
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"keyward/internal/api/operation"
-	"keyward/internal/base/secret"
 	"keyward/internal/command/cli"
 	"keyward/internal/command/hsmadmin"
 	"keyward/internal/command/target"
@@ -20,15 +17,20 @@ import (
 // RestoreKeys is `keyward admin restore-keys`.
 type RestoreKeys struct {
 	Cluster string   `help:"The cluster to restore missing keys to." placeholder:"CLUSTER-ID"`
-	File    string   `help:"Repair the corrupted key material or policy of each --key from this backup file. Use the newest complete backup. Requires a seal, such as the key file that unlocks the root key. Cannot be combined with --cluster." placeholder:"FILE" s3:""`
+	File    string   `help:"Use this backup file. Without --missing, repair the corrupted key material or policy of each --key from it. Requires a seal, such as the key file that unlocks the root key. Cannot be combined with --cluster." placeholder:"FILE" s3:""`
+	Missing bool     `help:"Add the keys and key material that the installation lacks from --file, which can also be a directory or s3://BUCKET/PREFIX. Keys return disabled, and nothing is overwritten."`
 	Force   bool     `help:"Continue even if the backup can repair only part of a key, or might restore an outdated key policy. Applies only to --file."`
-	Key     []string `help:"Restore only this KMS key's key material. Can be repeated." absent:"all KMS keys with missing key material" placeholder:"KEY-ID"`
+	Key     []string `help:"Restore only this KMS key or its key material. Can be repeated." absent:"all KMS keys with missing key material; with --missing, everything that is newer than the last restored backup" placeholder:"KEY-ID"`
 	Label   []string `help:"Restore only keys with this label, searching all HSM users and cluster backups. Can be repeated." sep:"none" placeholder:"LABEL"`
 	Backup  string   `help:"Restore from this cluster backup only. By default, the missing keys of every HSM user are restored. To select specific keys, add --key or --label." absent:"the newest backup that contains the key" placeholder:"BACKUP-ID"`
 	DryRun  bool     `help:"List the keys without restoring them."`
 
+	DefaultPolicy  bool   `help:"With --missing, give returning keys the default key policy and no grants."`
+	PassphraseFile string `help:"With --missing, read the backup's passphrase from this file." absent:"decrypt the backup with the root key or the seal, or prompt for the passphrase" placeholder:"FILE"`
+	cli.AsOfFlag
+
 	AllowDuplicateLabels bool `help:"Restore a key even if another key now has the same label. Applications may then fail to find either key by label."`
-	AskPassword          bool `help:"Ask for the HSM admin password even without a terminal, and ignore CLOUDHSM_PIN."`
+	AskPassword          bool `help:"Ask for the HSM admin password even if CLOUDHSM_PIN is set."`
 	hsmadmin.LoginFlags
 	cli.S3Flag
 	target.RootKeyFlags
@@ -41,6 +43,9 @@ func (c *RestoreKeys) Needs() target.Needs {
 
 // Run prints a line for each key. The exit status is 1 if a key remains lost.
 func (c *RestoreKeys) Run(ctx context.Context, env target.Env) error {
+	if c.Missing {
+		return c.returnMissing(ctx, env)
+	}
 	if c.File != "" {
 		return c.fromFile(ctx, env)
 	}
@@ -48,14 +53,17 @@ func (c *RestoreKeys) Run(ctx context.Context, env target.Env) error {
 	if err != nil {
 		return err
 	}
-	user, password, err := c.login(ctx, env)
+	login, err := c.logInToCluster(ctx, env, i)
+	if errors.Is(err, hsmadmin.ErrNoPassword) {
+		return cli.Hinted(err, hsmadmin.AdminPasswordHint)
+	}
 	if err != nil {
 		return err
 	}
-	defer password.Wipe()
+	defer login.Password.Wipe()
 	in := operator.RestoreKeysInput{
 		ClusterId: &c.Cluster, KeyIds: c.Key, Labels: c.Label, DryRun: &c.DryRun, AllowDuplicateLabels: &c.AllowDuplicateLabels,
-		Username: &user, Password: aws.String(string(password.Expose())),
+		Username: &login.User, Password: aws.String(string(login.Password.Expose())),
 	}
 	in.BackupId = operation.Optional(c.Backup)
 	r := hsmadmin.KeyRestoration{
@@ -86,23 +94,36 @@ func (c *RestoreKeys) Run(ctx context.Context, env target.Env) error {
 	}
 }
 
-// login returns the name and password of an admin of the HSMs.
-func (c *RestoreKeys) login(ctx context.Context, env target.Env) (string, secret.Bytes, error) {
+// logInToCluster returns the login for --cluster. Its lookups only improve the prompt, so the
+// caller needs no permission for them.
+func (c *RestoreKeys) logInToCluster(ctx context.Context, env target.Env, i *target.Connection) (hsmadmin.Login, error) {
+	if given, err := c.givenLogin(env); err != nil || !given.Password.Empty() {
+		return given, err
+	}
+
+	var users operator.ListHsmUsersOutput
+	_ = i.Call(ctx, "ListHsmUsers", &operator.ListHsmUsersInput{ClusterId: &c.Cluster}, &users)
+	anchor, _ := target.KeyStoreAnchor(ctx, i.Config, c.Cluster)
+
+	return c.askLogin(ctx, env, i, operator.HsmLogin{TrustAnchor: anchor, Admin: users.Admin()})
+}
+
+func (c *RestoreKeys) givenLogin(env target.Env) (hsmadmin.Login, error) {
 	if c.AskPassword {
 		env = env.With(hsmadmin.PinVariable, "")
 	}
-	login, err := c.GivenLogin(env.Env)
-	user := cmp.Or(login.User, "admin")
-	if err != nil || !login.Password.Empty() {
-		return user, login.Password, err
+	return c.GivenLogin(env.Env)
+}
+
+// askLogin asks for the password of an HSM admin, as `key-store exec` does.
+func (c *RestoreKeys) askLogin(
+	ctx context.Context, env target.Env, i *target.Connection, needed operator.HsmLogin,
+) (hsmadmin.Login, error) {
+	given, err := c.givenLogin(env)
+	if err != nil {
+		return given, err
 	}
 
-	var password secret.Bytes
-	if c.AskPassword || cli.IsTerminal(env.Stdin) {
-		password, err = env.Dialog().Password(ctx, "HSM admin password: ")
-	}
-	if errors.Is(err, io.EOF) || err == nil && password.Empty() {
-		err = cli.Hinted(hsmadmin.ErrNoPassword, hsmadmin.AdminPasswordHint)
-	}
-	return user, password, err
+	access := hsmadmin.Access{Dialog: env.Dialog(), Given: given, Default: hsmadmin.StoredAdminIn(i.Dir)}
+	return access.AskLogin(ctx, needed.Admin, needed.TrustAnchor)
 }

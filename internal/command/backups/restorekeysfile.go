@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"keyward/internal/backup"
+	"keyward/internal/base/backupfile"
 	"keyward/internal/base/terminal"
 	"keyward/internal/command/cli"
 	"keyward/internal/command/target"
@@ -16,22 +18,34 @@ import (
 
 // Validate is called by the parser.
 func (c *RestoreKeys) Validate() error {
-	forCluster := len(c.Label) > 0 || c.Backup != "" || c.PasswordFile != "" || c.AllowDuplicateLabels || c.DryRun
+	forCluster := len(c.Label) > 0 || c.Backup != "" || c.AllowDuplicateLabels
+	forMissing := c.DefaultPolicy || c.PassphraseFile != "" || !c.AsOfTime().IsZero()
+	isRepair := c.File != "" && !c.Missing
 	namesDatabase := c.Database != "" || c.DatabaseFromEnv
 	switch {
 	case (c.Cluster == "") == (c.File == ""):
-		return errors.New("specify either --cluster CLUSTER-ID to restore missing keys, " +
-			"or --file FILE to repair corrupted keys")
+		return errors.New("specify either --cluster CLUSTER-ID to restore keys from cluster backups, " +
+			"or --file FILE to use a backup file")
+	case c.File == "" && c.Missing:
+		return errors.New("--missing requires --file")
+	case !c.Missing && forMissing:
+		return errors.New("--default-policy, --passphrase-file and --as-of require --missing")
+	case c.Missing && c.Force:
+		return errors.New("--missing never overwrites anything, and cannot be combined with --force")
 	case c.File == "" && namesDatabase:
 		return errors.New("--cluster connects to the running installation and cannot be combined with a database flag")
 	case c.File == "" && c.Force:
 		return errors.New("--force requires --file")
 	case c.File != "" && forCluster:
-		return errors.New("--label, --backup, --password-file, --dry-run and --allow-duplicate-labels require --cluster")
-	case c.File != "" && len(c.Key) == 0:
-		return errors.New("--file requires the ID or ARN of a corrupted key: --key KEY-ID")
+		return errors.New("--label, --backup and --allow-duplicate-labels require --cluster")
+	case isRepair && (c.PasswordFile != "" || c.DryRun):
+		return errors.New("--password-file and --dry-run require --cluster or --missing")
+	case isRepair && len(c.Key) == 0:
+		return errors.New("--file requires --key KEY-ID to repair a corrupted key, or --missing to add missing keys")
+	case c.Missing && slices.Contains(c.Key, ""): // an unset variable must not select all keys
+		return errors.New("--key is empty")
 	}
-	return c.RootKeyFlags.Validate()
+	return cmp.Or(c.RequireBucket(c.File), c.RootKeyFlags.Validate())
 }
 
 // fromFile is `keyward admin restore-keys --file`.
@@ -46,14 +60,17 @@ func (c *RestoreKeys) fromFile(ctx context.Context, env target.Env) error {
 		Report: func(key string, results []installation.RepairedKey) {
 			if len(results) == 0 {
 				_, _ = fmt.Fprintln(env.Stdout, terminal.Visible(key)+": there is no such key")
-				hint = "specify the key ID or ARN; for a deleted key, restore the backup as a separate installation, " +
-					"and decrypt your data there"
+				hint = "specify the key ID or ARN; to bring back a deleted key, repeat the command with --missing"
 			}
 			for _, r := range results {
 				hint = cmp.Or(reportRepair(env, r), hint)
 			}
 		},
 	})
+	if errors.Is(err, backupfile.ErrDamaged) {
+		return cli.Hinted(fmt.Errorf("restoring keys: %w", err), "try another file; "+
+			"to add keys from a backup that has a later root key, use --missing")
+	}
 	if err != nil {
 		return c.Explain(env, "restoring keys", err)
 	}
@@ -79,6 +96,12 @@ func reportRepair(env target.Env, r installation.RepairedKey) (hint string) {
 			"or check that the printed policy is not too permissive and add --force")
 	case len(r.Damaged) == 0 && !r.Unproved:
 		say("the key is not corrupted")
+	}
+	if len(r.Unknown) > 0 {
+		say("only the backup has its key material " + shortIDs(r.Unknown) + ", which --missing would add")
+		if !r.Stored {
+			hint = cmp.Or(hint, "to add the key material, repeat the command with --missing")
+		}
 	}
 	if r.Unproved {
 		say("its record failed the integrity check")

@@ -107,6 +107,9 @@ func (c *WhereCommand) searchFiles(ctx context.Context, env target.Env, i *targe
 		return nil, err
 	}
 	search := backup.Search{Config: selected, Key: located.Query, Known: located.Files, More: c.Files, Storage: c.Storage()}
+	search.Deleted = slices.ContainsFunc(located.Places, func(p operator.KeyPlace) bool {
+		return p.Kind == operator.PlaceDatabase && p.ID == "" && p.Finding == operator.Lacks
+	})
 	if c.ForgetMissingFiles {
 		search.Forget = func(ids []string, described []operator.KeyPlace) error {
 			for some := range slices.Chunk(ids, operator.MaxRemovedFiles) {
@@ -162,6 +165,11 @@ func (w whereabouts) text() string {
 		}
 		if len(lines) > 1 {
 			parts = append(parts, strings.Join(lines, "\n"))
+		}
+	}
+	for _, p := range w.Places {
+		if p.ReturnCommand != "" {
+			parts = append(parts, "To bring the key back, disabled:\n  "+terminal.VisibleLines(p.ReturnCommand))
 		}
 	}
 	return strings.Join(append(parts, w.conclusion()), "\n\n") + "\n"

@@ -26,6 +26,17 @@ type LoginFlags struct {
 	PasswordFile string `help:"Read the HSM admin password from this file." absent:"use the admin credentials in CLOUDHSM_PIN, or prompt" placeholder:"FILE"`
 }
 
+// Words returns the flags for a command that the operator will run next.
+func (f LoginFlags) Words() (words []string) {
+	if f.Admin != "" {
+		words = append(words, "--admin", f.Admin)
+	}
+	if f.PasswordFile != "" {
+		words = append(words, "--password-file", f.PasswordFile)
+	}
+	return words
+}
+
 // GivenLogin returns as much of the login as the flags and the environment specify. It ignores the
 // CLOUDHSM_PIN of another user.
 func (f LoginFlags) GivenLogin(env cli.Env) (login Login, err error) {
@@ -68,7 +79,20 @@ func HasAdminLogin(env cli.Env) bool {
 // StoredAdmin returns the login that keyward generated for the clusters with a trust anchor, and
 // its source. The source is empty if there is none for this user.
 func StoredAdmin(name, trustAnchor string) (login Login, source string) {
-	file := AdminPassword(trustAnchor)
+	return adminInFile(name, AdminPassword(trustAnchor))
+}
+
+// StoredAdminIn is StoredAdmin for a data directory, which may be "".
+func StoredAdminIn(data string) func(name, trustAnchor string) (login Login, source string) {
+	return func(name, trustAnchor string) (Login, string) {
+		if data == "" {
+			return Login{}, ""
+		}
+		return adminInFile(name, provision.AdminPasswordFile(data, trustAnchor))
+	}
+}
+
+func adminInFile(name, file string) (login Login, source string) {
 	text, err := servicedir.ReadFile(file)
 	if err != nil || name != "admin" {
 		return login, ""

@@ -58,6 +58,9 @@ func (f repairFlags) run(ctx context.Context, env target.Env, admin *hsmadmin.Lo
 	access.CLI = hsmadmin.NewCLI(env.Env, "")
 
 	runner := &repair.Runner{AWS: account, HSMs: access, Progress: env.Stderr, Result: env.Stdout, DryRun: f.DryRun}
+	if admin != nil {
+		runner.LoginFlags = admin.Words()
+	}
 	if !f.Yes {
 		runner.Confirm = func(ctx context.Context) error { return confirmRepair(ctx, env) }
 	}

@@ -91,7 +91,7 @@ func (p *podTarget) Clients(ctx context.Context, env Env) (aws.Config, error) {
 			o.HTTPClient = account.HTTPClient
 		},
 		TrustAnchor: func(ctx context.Context, cluster string) (string, error) {
-			return keyStoreAnchor(ctx, account, cluster)
+			return KeyStoreAnchor(ctx, account, cluster)
 		},
 	})
 	return account, nil
@@ -112,8 +112,8 @@ func (p *podTarget) findHealth(Env, InstallationFlags) (*Connection, error) {
 	return &Connection{localURL: p.localURL()}, nil
 }
 
-// keyStoreAnchor returns the CA certificate of a cluster's key store, or "" if there is none.
-func keyStoreAnchor(ctx context.Context, account aws.Config, cluster string) (string, error) {
+// KeyStoreAnchor returns the CA certificate of a cluster's key store, or "" if there is none.
+func KeyStoreAnchor(ctx context.Context, account aws.Config, cluster string) (string, error) {
 	pages := kms.NewDescribeCustomKeyStoresPaginator(kms.NewFromConfig(account), nil)
 	for pages.HasMorePages() {
 		page, err := pages.NextPage(ctx)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path"
 	"reflect"
+	"slices"
 
 	"keyward/internal/diagnosis"
 	"keyward/internal/hsm/hsmproto"
@@ -138,13 +139,15 @@ func (e *execution) findKey(ctx context.Context, filter ...string) (*hsmproto.Ke
 func (e *execution) assessDamage(ctx context.Context, before *hsmproto.Key) error {
 	filter := fmt.Sprintf("key-reference=%#016x", before.Reference)
 	setAttribute := func(name, value string) string {
-		return e.store.command("exec", "--", "key", "set-attribute", "--filter", filter, "--name", name, "--value", value)
+		words := []string{"--", "key", "set-attribute", "--filter", filter, "--name", name, "--value", value}
+		return e.store.command("exec", slices.Concat(e.LoginFlags, words)...)
 	}
 
-	restore := restoreCommand(e.store.clusterID())
+	var key []string
 	if keys := e.actual.keys.Keys; len(keys) > 0 {
-		restore = restoreCommand(e.store.clusterID(), "--key", path.Base(keys[0].KeyArn))
+		key = []string{"--key", path.Base(keys[0].KeyArn)}
 	}
+	restore := restoreCommand(e.store.clusterID(), slices.Concat(key, e.LoginFlags)...)
 
 	switch after, err := e.findKey(ctx, filter); {
 	case err != nil:

@@ -35,6 +35,9 @@ type Runner struct {
 
 	Progress, Result io.Writer
 
+	// LoginFlags are the operator's flags for the HSM admin, which a command that undoes a change repeats.
+	LoginFlags []string
+
 	// DryRun makes a procedure that would change anything print its plan and return ErrDryRun.
 	DryRun bool
 	// Confirm is called before a deletion, a move or an outage. If it is nil, the operator has agreed.

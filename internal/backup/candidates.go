@@ -1,0 +1,258 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"os"
+	"slices"
+
+	"keyward/internal/base/fault"
+	"keyward/internal/hsm/hsmnode"
+	"keyward/internal/hsm/hsmproto"
+	"keyward/internal/installation"
+	"keyward/internal/operator"
+	"keyward/internal/services/cloudhsm"
+	"keyward/internal/services/cloudhsm/fleet"
+	"keyward/internal/services/keystore"
+	"keyward/internal/services/kms/keys"
+	"keyward/internal/storage/sqlstore"
+)
+
+// Candidate is a key in a backup that the installation may lack.
+type Candidate struct {
+	operator.SavedKey // with all grants
+	// Outcome is the plan after KeyReturn.Plan, and the result after KeyReturn.Run.
+	Outcome operator.ReturnedKey
+}
+
+// Problems of a key's records in a backup.
+const (
+	unreadableInFile = "its record in the backup is corrupted; try another backup"
+	unprovedInFile   = "its records in the backup failed their integrity check; " +
+		"try another backup, or add --default-policy"
+)
+
+// readCandidates returns the keys in the order in which they must return: by key store, because a
+// call serves only one, and with each primary key before its replicas.
+func readCandidates(
+	ctx context.Context, file *installation.Installation, found []sqlstore.FoundKey, defaultPolicy bool,
+) ([]*Candidate, error) {
+	all := make([]*Candidate, len(found))
+	byStore := make(map[string][]*Candidate)
+
+	for n, k := range found {
+		c, err := readCandidate(ctx, file, k, defaultPolicy)
+		if err != nil {
+			return nil, err
+		}
+
+		all[n] = c
+		if k.InCluster() && c.Outcome.Problem == "" {
+			byStore[k.StoreID] = append(byStore[k.StoreID], c)
+		}
+	}
+
+	for _, candidates := range byStore {
+		if err := addBackingKeys(ctx, file, candidates); err != nil {
+			return nil, err
+		}
+	}
+
+	slices.SortFunc(all, func(a, b *Candidate) int { return compareForReturn(a.Key, b.Key) })
+	return all, nil
+}
+
+// compareForReturn puts the standard key store last, so that a wrong HSM password changes nothing.
+func compareForReturn(a, b *keys.Key) int {
+	first := func(is bool) int {
+		if is {
+			return 0
+		}
+		return 1
+	}
+
+	return cmp.Or(
+		cmp.Compare(first(a.InCluster()), first(b.InCluster())),
+		cmp.Compare(a.StoreID, b.StoreID),
+		cmp.Compare(a.ID, b.ID),
+		cmp.Compare(first(a.Primary()), first(b.Primary())),
+		cmp.Compare(a.ARN(), b.ARN()),
+	)
+}
+
+func readCandidate(
+	ctx context.Context, file *installation.Installation, k sqlstore.FoundKey, defaultPolicy bool,
+) (*Candidate, error) {
+	c := new(Candidate)
+	c.Key = k.Key
+
+	if !k.Readable {
+		c.Outcome.Problem = unreadableInFile
+		return c, nil
+	}
+
+	// The installation may not have the secret of a later rotation.
+	for _, m := range k.Materials() {
+		if bare, err := file.Root.Uncover(m.Wrapped); err == nil {
+			m.Wrapped = bare
+		}
+	}
+
+	err := c.readRecords(ctx, file, defaultPolicy)
+	switch corrupted := errors.Is(err, fault.ErrDamaged); {
+	case err != nil && !corrupted:
+		return nil, err
+	case defaultPolicy: // the key material authenticates itself
+		k.Policy = keys.DefaultPolicy(k.Scope.Account)
+		k.Bound = nil
+	case corrupted || !k.Proved:
+		c.Outcome.Problem = unprovedInFile
+	}
+	return c, nil
+}
+
+// readRecords reads what belongs to the key. It omits the records that fail their integrity check.
+func (c *Candidate) readRecords(ctx context.Context, file *installation.Installation, withoutGrants bool) (err error) {
+	store := file.DB.KMS()
+	k := c.Key
+
+	c.FirstCreated = k.Created
+	if k.MultiRegion() {
+		related, err := store.Related(sqlstore.WithoutChecks(ctx), k.Scope.Account, k.ID)
+		if err != nil {
+			return err
+		}
+
+		for _, other := range related {
+			c.RelatedRegions = append(c.RelatedRegions, other.Scope.Region)
+			if other.Created.Before(c.FirstCreated) {
+				c.FirstCreated = other.Created
+			}
+		}
+	}
+
+	if k.InExternalStore() {
+		external := keystore.ExternalKey{Scope: k.Scope, KeyID: k.ID, XksKeyID: k.XksKeyID()}
+		if c.TestCiphertext, err = file.DB.KeyStores().TestCiphertext(ctx, external); err != nil {
+			return err
+		}
+	}
+
+	if !withoutGrants {
+		if c.Grants, err = store.Grants(ctx, k.Scope, k.ID, keys.GrantFilter{}, math.MaxInt32); err != nil {
+			return err
+		}
+	}
+	c.Aliases, err = store.Aliases(ctx, k.Scope, k.ID, "", keys.AllAliases)
+	return err
+}
+
+// addBackingKeys gives the keys of one key store their key material, as far as the file has it.
+func addBackingKeys(ctx context.Context, file *installation.Installation, candidates []*Candidate) error {
+	ctx = sqlstore.WithoutChecks(ctx) // cluster backups authenticate themselves
+
+	cluster, err := clusterInFile(ctx, file, candidates[0].Key)
+	if errors.Is(err, fault.ErrNotFound) || errors.Is(err, fault.ErrDamaged) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+
+	byID := make(map[string]*Candidate)
+	var wanted []cloudhsm.KmsKey
+	for _, c := range candidates {
+		byID[c.Key.ID] = c
+		wanted = append(wanted, cloudhsm.KmsKey{Scope: c.Key.Scope, ID: c.Key.ID, BackingKeyID: c.Key.Material.BackingKeyID})
+	}
+
+	manifest := func(b *cloudhsm.Backup) *hsmproto.Manifest { return manifestInFile(ctx, file, b) }
+	found, err := cloudhsm.FindMaterial(ctx, file.DB.CloudHSM(), cluster, wanted, manifest)
+	if err != nil {
+		return err
+	}
+
+	for {
+		found = slices.DeleteFunc(found, func(k cloudhsm.LostKey) bool {
+			return len(k.Backups) == 0 || byID[k.KmsKey].Parcel != nil
+		})
+		if len(found) == 0 {
+			return ctx.Err()
+		}
+		if err := exportFrom(ctx, file, found[0].Backups[0], found, byID); err != nil {
+			return err
+		}
+	}
+}
+
+func clusterInFile(ctx context.Context, file *installation.Installation, k *keys.Key) (*cloudhsm.Cluster, error) {
+	store, err := file.DB.KeyStores().KeyStore(ctx, k.Scope, k.StoreID)
+	if err != nil {
+		return nil, err
+	}
+	return file.DB.CloudHSM().Cluster(ctx, k.Scope, store.ClusterID)
+}
+
+// exportFrom takes the keys for which b is the next cluster backup to try. If b is corrupted, they
+// are left for their other cluster backups.
+func exportFrom(
+	ctx context.Context, file *installation.Installation, b *cloudhsm.Backup,
+	found []cloudhsm.LostKey, byID map[string]*Candidate,
+) error {
+	var listed []hsmproto.ManifestKey
+	var owners []*Candidate
+
+	for n, k := range found {
+		if k.Backups[0] == b {
+			listed = append(listed, k.ManifestKey)
+			owners = append(owners, byID[k.KmsKey])
+			found[n].Backups = k.Backups[1:]
+		}
+	}
+
+	var parcels []hsmnode.Parcel
+	hsm, err := openClusterBackup(ctx, file, b)
+	if err == nil {
+		parcels, err = hsm.Parcels(listed)
+	}
+	if _, local := errors.AsType[*os.PathError](err); local {
+		return err
+	}
+
+	for n := range parcels {
+		owners[n].BackingKey = &listed[n]
+		owners[n].Parcel = &parcels[n]
+	}
+	return nil
+}
+
+// manifestInFile returns nil if a cluster backup cannot be read.
+func manifestInFile(ctx context.Context, file *installation.Installation, b *cloudhsm.Backup) *hsmproto.Manifest {
+	if stored, err := cloudhsm.ReadManifest(ctx, file.DB.CloudHSM(), file.Root, b); err == nil {
+		return &stored.Manifest
+	}
+
+	hsm, err := openClusterBackup(ctx, file, b) // releases before 0.4.0 stored no manifests
+	if err != nil {
+		return nil
+	}
+	manifest, _ := hsm.Manifest()
+	return manifest
+}
+
+// openClusterBackup restores an HSM in memory, with the file's own root key and shares.
+func openClusterBackup(ctx context.Context, file *installation.Installation, b *cloudhsm.Backup) (*hsmnode.OpenedBackup, error) {
+	path := file.Dir.Path("hsm-backup")
+
+	contents, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	if err := errors.Join(cloudhsm.ReadContents(ctx, file.DB.CloudHSM(), b, contents), contents.Close()); err != nil {
+		return nil, err
+	}
+
+	return fleet.OpenBackup(ctx, fleet.Config{Settings: file.DB, PlatformSecret: file.PlatformSecret}, b.Mode, path)
+}

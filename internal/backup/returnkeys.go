@@ -1,0 +1,172 @@
+package backup
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"keyward/internal/base/secret"
+	"keyward/internal/operator"
+)
+
+// Limits of one call. The API accepts 1 MiB, of which Base64 takes a quarter.
+const (
+	keysPerCall  = 100
+	bytesPerCall = 600 << 10
+	bytesPerPart = 200 << 10 // of a key's grants
+)
+
+// HSMAdmin is the login of an admin of a cluster's HSMs.
+type HSMAdmin struct {
+	Name     string
+	Password secret.Bytes
+}
+
+// Plan sets the Outcome of each candidate, and changes nothing. It returns the logins that Run
+// needs, by key store.
+func (r *KeyReturn) Plan(ctx context.Context) (map[string]operator.HsmLogin, error) {
+	defer r.config.Progress("", 0)
+	r.config.Progress("comparing the keys with the installation", 0)
+
+	logins := make(map[string]operator.HsmLogin)
+	readable := func(c *Candidate) bool { return c.Outcome.Problem == "" }
+
+	for _, batch := range batches(r.Candidates, readable) {
+		login, err := r.send(ctx, batch, operator.ReturnKeysInput{DryRun: new(true)})
+		if err != nil {
+			return nil, err
+		}
+		if login != nil {
+			logins[batch[0].Key.StoreID] = *login
+		}
+	}
+	return logins, nil
+}
+
+// Run carries out the plan, and tests the key material. admins are by key store. It calls report
+// once for each candidate, unless it fails.
+func (r *KeyReturn) Run(ctx context.Context, admins map[string]HSMAdmin, report func(*Candidate)) error {
+	needsCall := func(c *Candidate) bool {
+		return c.Outcome.Changes() || c.Outcome.State != "" && c.Outcome.Problem == ""
+	}
+
+	all := batches(r.Candidates, needsCall)
+	for _, c := range r.Candidates {
+		if !needsCall(c) {
+			report(c)
+		}
+	}
+
+	for _, batch := range all {
+		var in operator.ReturnKeysInput
+		if admin, ok := admins[batch[0].Key.StoreID]; ok {
+			in.Username = &admin.Name
+			in.Password = new(string(admin.Password.Expose()))
+		}
+		if _, err := r.send(ctx, batch, in); err != nil {
+			return err
+		}
+
+		for _, c := range batch {
+			if err := r.sendGrants(ctx, c); err != nil {
+				return err
+			}
+			report(c)
+		}
+	}
+	return nil
+}
+
+// send makes one call, with the first part of each key's grants.
+func (r *KeyReturn) send(ctx context.Context, batch []*Candidate, in operator.ReturnKeysInput) (*operator.HsmLogin, error) {
+	saved := make([]operator.SavedKey, len(batch))
+	for n, c := range batch {
+		saved[n] = c.part(0)
+	}
+
+	out, err := r.call(ctx, in, saved...)
+	if err != nil {
+		return nil, err
+	}
+	for n, c := range batch {
+		c.Outcome = out.Keys[n]
+	}
+	return out.HsmLogin, nil
+}
+
+// sendGrants sends the other parts of a key's grants.
+func (r *KeyReturn) sendGrants(ctx context.Context, c *Candidate) error {
+	for sent := len(c.part(0).Grants); c.Outcome.AwaitsGrants; {
+		part := c.part(sent)
+		sent += len(part.Grants)
+
+		out, err := r.call(ctx, operator.ReturnKeysInput{}, part)
+		if err != nil {
+			return err
+		}
+
+		result := out.Keys[0]
+		c.Outcome.Grants += result.Grants
+		c.Outcome.AwaitsGrants = result.AwaitsGrants
+		if c.Outcome.Problem == "" {
+			c.Outcome.Problem = result.Problem
+		}
+	}
+	return nil
+}
+
+func (r *KeyReturn) call(
+	ctx context.Context, in operator.ReturnKeysInput, saved ...operator.SavedKey,
+) (out operator.ReturnKeysOutput, err error) {
+	request := operator.KeyReturn{File: r.file, DefaultPolicy: r.DefaultPolicy, Cutoff: r.cutoff, Keys: saved}
+	if in.Request, err = r.restore.SealReturn(r.root, &request); err != nil {
+		return out, err
+	}
+
+	if err = r.Call(ctx, "ReturnKeys", &in, &out); err == nil && len(out.Keys) != len(saved) {
+		err = fmt.Errorf("the response describes %d of %d keys", len(out.Keys), len(saved))
+	}
+	return out, err
+}
+
+// part returns the key with as many grants as fit into a call, from an offset.
+func (c *Candidate) part(offset int) operator.SavedKey {
+	end := offset
+	for size := 0; end < len(c.Grants) && size < bytesPerPart; end++ {
+		size += encodedSize(c.Grants[end])
+	}
+
+	saved := c.SavedKey
+	saved.Grants = c.Grants[offset:end]
+	saved.MoreGrants = end < len(c.Grants)
+	return saved
+}
+
+// batches divides the selected candidates into calls.
+func batches(candidates []*Candidate, selected func(*Candidate) bool) (all [][]*Candidate) {
+	var total int
+
+	for _, c := range candidates {
+		if !selected(c) {
+			continue
+		}
+
+		size := encodedSize(c.part(0))
+		last := len(all) - 1
+		fits := last >= 0 && len(all[last]) < keysPerCall && total+size <= bytesPerCall
+
+		if fits && all[last][0].Key.StoreID == c.Key.StoreID {
+			all[last] = append(all[last], c)
+			total += size
+		} else {
+			all = append(all, []*Candidate{c})
+			total = size
+		}
+	}
+	return all
+}
+
+func encodedSize(value any) int {
+	text, _ := json.Marshal(value) // sealing the request reports a failure
+	return len(text)
+}

@@ -1,0 +1,264 @@
+package backups
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+
+	"keyward/internal/backup"
+	"keyward/internal/base/terminal"
+	"keyward/internal/command/cli"
+	"keyward/internal/services/kms/keys"
+	"keyward/internal/services/kms/life"
+)
+
+const (
+	minuteLayout = "2006-01-02 15:04 UTC"
+	maxOlder     = 5 // keys that are named
+)
+
+// returnReport prints the plan and the results of `restore-keys --missing`.
+type returnReport struct {
+	out    io.Writer
+	job    *backup.KeyReturn
+	dryRun bool
+
+	policies map[string]string // the first key ID for each policy that was printed
+}
+
+// say prints a line. Its arguments come from a file that an attacker may have written.
+func (r *returnReport) say(indent int, format string, args ...any) {
+	_, _ = fmt.Fprintln(r.out, strings.Repeat("  ", indent)+terminal.Visible(fmt.Sprintf(format, args...)))
+}
+
+// printPlan reports whether anything would change.
+func (r *returnReport) printPlan(file string) (changes bool) {
+	r.say(0, "The backup %s is from %s.", file, r.job.Made.UTC().Format(minuteLayout))
+	r.policies = make(map[string]string)
+
+	for _, c := range r.job.Candidates {
+		plan := &c.Outcome
+		changes = changes || plan.Changes()
+
+		if plan.Changes() || plan.Problem != "" {
+			r.say(0, "")
+			r.say(0, "%s", c.Key.ARN())
+			r.printKeyPlan(c)
+		}
+	}
+	r.say(0, "")
+	return changes
+}
+
+func (r *returnReport) printKeyPlan(c *backup.Candidate) {
+	plan := &c.Outcome
+
+	if plan.Added {
+		r.say(1, "returns as %s", plan.State)
+	}
+	for _, gain := range plan.Gains {
+		if gain.KeyArn == c.Key.ARN() {
+			r.say(1, "gains key material %s", shortIDs(gain.MaterialIDs))
+		} else {
+			r.say(1, "its related key %s gains key material %s", gain.KeyArn, shortIDs(gain.MaterialIDs))
+		}
+	}
+	if plan.NeedsHsmLogin {
+		r.say(1, "its key material returns to the HSMs")
+	}
+	if plan.ValidTo != nil && plan.Changes() {
+		r.say(1, "it stops working on %s, when imported key material expires", plan.ValidTo.UTC().Format(minuteLayout))
+	}
+
+	if plan.Added || plan.Locked {
+		r.printRecord(c)
+	}
+	if plan.Added || plan.AwaitsGrants || plan.Grants > 0 {
+		for _, g := range c.Grants {
+			r.say(1, "grant %.8s: %s", g.ID, describeGrant(g))
+		}
+	}
+	if plan.Problem != "" {
+		r.say(1, "PROBLEM: %s", plan.Problem)
+	}
+}
+
+func (r *returnReport) printRecord(c *backup.Candidate) {
+	k := c.Key
+
+	r.say(1, "%s, origin %s, created %s", k.Spec, k.Origin, k.Created.UTC().Format(minuteLayout))
+	if k.Description != "" {
+		r.say(1, "description: %s", k.Description)
+	}
+	for _, name := range c.Outcome.Aliases {
+		r.say(1, "alias: %s", name)
+	}
+	for _, name := range c.Outcome.TakenAliases {
+		r.say(1, "without %s, which another key has now", name)
+	}
+	for _, tag := range k.Tags {
+		r.say(1, "tag: %s=%s", *tag.TagKey, *tag.TagValue)
+	}
+
+	switch first, printed := r.policies[k.Policy]; {
+	case k.Policy == keys.DefaultPolicy(k.Scope.Account):
+		r.say(1, "policy: the default, which leaves access to IAM policies")
+	case printed:
+		r.say(1, "policy: the same as for %s", first)
+	default:
+		r.policies[k.Policy] = k.ID
+		r.say(1, "policy: %s", compactJSON(k.Policy))
+	}
+}
+
+func compactJSON(text string) string {
+	var compact bytes.Buffer
+	if json.Compact(&compact, []byte(text)) != nil {
+		return text
+	}
+	return compact.String()
+}
+
+func describeGrant(g keys.Grant) string {
+	var operations []string
+	for _, o := range g.Operations {
+		operations = append(operations, string(o))
+	}
+	text := g.Grantee.ARN + " may " + strings.Join(operations, ", ")
+
+	var constraints []string
+	for _, context := range []map[string]string{g.Equals, g.Subset} {
+		for _, name := range slices.Sorted(maps.Keys(context)) {
+			constraints = append(constraints, name+"="+context[name])
+		}
+	}
+	if len(constraints) > 0 {
+		text += " with the encryption context " + strings.Join(constraints, ", ")
+	}
+	return text
+}
+
+func shortIDs(ids []string) string {
+	short := make([]string, len(ids))
+	for n, id := range ids {
+		short[n] = fmt.Sprintf("%.12s", id)
+	}
+	return strings.Join(short, ", ")
+}
+
+// printResult prints one line, unless there is nothing to say about a key that was not named.
+func (r *returnReport) printResult(c *backup.Candidate) {
+	result := &c.Outcome
+	var parts []string
+
+	switch {
+	case result.Added:
+		parts = append(parts, "returned as "+string(result.State)+describeRole(c))
+	case len(result.Gains) > 0 || result.NeedsHsmLogin:
+		parts = append(parts, "gained key material, and is "+string(result.State))
+	case result.Grants > 0:
+		parts = append(parts, "gained its remaining grants")
+	case result.State == "" && result.Problem != "":
+		parts = append(parts, "cannot return")
+	case len(r.job.Names) > 0 && result.Problem == "":
+		parts = append(parts, "lacks nothing, and is "+string(result.State))
+	}
+
+	if result.Problem != "" {
+		parts = append(parts, result.Problem)
+	}
+	if len(parts) > 0 {
+		r.say(0, "%s: %s", c.Key.ARN(), strings.Join(parts, ": "))
+	}
+}
+
+// describeRole is empty unless a multi-Region key has another role than in the backup.
+func describeRole(c *backup.Candidate) string {
+	switch primary := c.Outcome.PrimaryRegion; {
+	case (primary == c.Key.Scope.Region) == c.Key.Primary():
+		return ""
+	case c.Key.Primary():
+		return ", now a replica of the key in " + primary
+	default:
+		return ", now the primary key"
+	}
+}
+
+// conclude prints what stays in the backup, and the next step. It fails unless all keys work.
+func (r *returnReport) conclude() error {
+	var changed, failed int
+	var disabled *keys.Key
+	older := slices.Clone(r.job.Older)
+
+	for _, c := range r.job.Candidates {
+		switch result := &c.Outcome; {
+		case result.Problem != "":
+			failed++
+		case result.Changes():
+			changed++
+			if result.State == types.KeyStateDisabled && disabled == nil {
+				disabled = c.Key
+			}
+		}
+
+		switch c.Outcome.Skipped {
+		case life.SkippedAsOlder:
+			older = append(older, c.Key.ARN())
+		case life.SkippedAsDeleted:
+			r.say(0, "%s: skipped, because the key or its key material was deleted here; to return it, add --key", c.Key.ARN())
+		}
+	}
+	r.printOlder(older)
+
+	switch {
+	case r.dryRun:
+		r.say(0, "Nothing was changed. Without --dry-run, %s would be restored.", backup.NumberOfKeys(changed))
+	case changed > 0:
+		r.say(0, "Restored %s, and tested the key material.", backup.NumberOfKeys(changed))
+	case failed+len(r.job.NotFound) == 0:
+		r.say(0, "Nothing was changed.")
+	}
+	if disabled != nil && !r.dryRun {
+		r.say(0, "Check who can use each disabled key, and then enable it:")
+		r.say(1, "%s", terminal.Command("aws", "kms", "enable-key", "--region", disabled.Scope.Region, "--key-id", disabled.ARN()))
+	}
+	return r.failure(failed)
+}
+
+func (r *returnReport) printOlder(arns []string) {
+	if len(arns) == 0 {
+		return
+	}
+
+	r.say(0, "Skipped %s whose missing parts are older than the restored backup. To return one, add --key:",
+		backup.NumberOfKeys(len(arns)))
+	for _, arn := range arns[:min(len(arns), maxOlder)] {
+		r.say(1, "%s", arn)
+	}
+	if len(arns) > maxOlder {
+		r.say(1, "…")
+	}
+}
+
+func (r *returnReport) failure(failed int) error {
+	if missing := r.job.NotFound; len(missing) > 0 {
+		return cli.Hinted(
+			fmt.Errorf("the backup has no key with the ID or ARN %s", terminal.Visible(strings.Join(missing, ", "))),
+			"to find a backup that has it: "+terminal.Command("keyward", "admin", "locate-key", missing[0]),
+		)
+	}
+	if failed > 0 {
+		return cli.Hinted(
+			fmt.Errorf("%s cannot be fully restored", backup.NumberOfKeys(failed)),
+			"correct each problem and repeat the command; if a key's custom key store is gone, "+
+				"restore the backup as a separate installation, and decrypt your data there",
+		)
+	}
+	return nil
+}
