@@ -7,6 +7,8 @@
 //     model's keys and makes its access decisions.
 //  2. Whenever a restore omits something that the destination has, it says so.
 //  3. A bucket restores to each earlier proved state, and routine retention causes no warning.
+//  4. No ciphertext is lost while its key material is in a remaining backup: deleted and stranded
+//     keys return.
 //
 // The model is in model_test.go, the rules are in rules_test.go, and the days are in days_test.go.
 package backupsim

@@ -45,6 +45,8 @@ var days = []day{
 	{"rehearsal", (*host).rehearse},
 	{"new-passphrase", (*host).changePassphrase},
 	{"lost-host", (*host).replaceHost},
+	{"deleted-key", (*host).deleteAndReturn},
+	{"stranded-keys", (*host).strandAndReturn},
 }
 
 func (h *host) changeEverything() {

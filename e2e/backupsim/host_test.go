@@ -94,7 +94,7 @@ func (h *host) command(args ...string) *exec.Cmd {
 	case h.server == nil:
 	case slices.Contains(args, "backup"):
 		args = append(args, "--s3-config", h.server.ConfigFile)
-	case slices.Contains(args, "restore"):
+	case slices.Contains(args, "restore"), slices.Contains(args, "restore-keys"), slices.Contains(args, "locate-key"):
 		args = append(args, "--s3-config", h.server.ReadOnlyConfigFile)
 	}
 

@@ -39,8 +39,10 @@ type model struct {
 type key struct {
 	arn        string
 	inHSMs     bool
-	ciphertext []byte // of the ARN, under the newest key material
+	ciphertext []byte   // of the ARN, under the newest key material
+	earlier    [][]byte // under other key material
 	disabled   bool
+	deleted    bool
 	denied     string // the ARN of a user whom the key policy denies
 }
 
@@ -65,7 +67,7 @@ func (m model) clone() model {
 
 func (m model) mayDecrypt(p pair) bool {
 	u, k := m.users[p.user], m.keys[p.key]
-	return !u.revoked && !k.disabled && k.denied != u.arn && (m.allowed[p] || m.grants[p] != "")
+	return !u.revoked && !k.disabled && !k.deleted && k.denied != u.arn && (m.allowed[p] || m.grants[p] != "")
 }
 
 // differences lists what an installation does differently from the model.
@@ -76,12 +78,15 @@ func (m model) differences(t *testing.T, i *keywardtest.Installation) (found []s
 		return err == nil && bytes.Equal(out.Plaintext, []byte(k.arn)), err
 	}
 
-	if listed := apitest.CountKeys(t, i); listed != len(m.keys) {
-		found = append(found, fmt.Sprintf("%d keys instead of %d", listed, len(m.keys)))
+	existing := slices.DeleteFunc(slices.Clone(m.keys), func(k key) bool { return k.deleted })
+	if listed := apitest.CountKeys(t, i); listed != len(existing) {
+		found = append(found, fmt.Sprintf("%d keys instead of %d", listed, len(existing)))
 	}
-	for _, k := range m.keys {
-		if works, err := decrypts(i.KMS(), k); works == k.disabled {
-			found = append(found, fmt.Sprintf("%s, disabled %t: %v", k.arn, k.disabled, err))
+	for _, k := range existing {
+		for _, k.ciphertext = range append(slices.Clip(k.earlier), k.ciphertext) {
+			if works, err := decrypts(i.KMS(), k); works == k.disabled {
+				found = append(found, fmt.Sprintf("%s, disabled %t: %v", k.arn, k.disabled, err))
+			}
 		}
 	}
 
@@ -99,7 +104,7 @@ func (m model) differences(t *testing.T, i *keywardtest.Installation) (found []s
 
 	for name, at := range m.aliases {
 		out, err := i.KMS().DescribeKey(ctx, &kms.DescribeKeyInput{KeyId: &name})
-		if err != nil || *out.KeyMetadata.Arn != m.keys[at].arn {
+		if names := err == nil && *out.KeyMetadata.Arn == m.keys[at].arn; names == m.keys[at].deleted {
 			found = append(found, fmt.Sprintf("%s does not name %s: %v", name, m.keys[at].arn, err))
 		}
 	}
@@ -152,6 +157,8 @@ func (h *host) rotateKey() {
 	before := rotations()
 	must.Get(h.KMS().RotateKeyOnDemand(h.t.Context(), &kms.RotateKeyOnDemandInput{KeyId: &k.arn}))
 	h.Await("the rotation", func() bool { return rotations() > before })
+
+	k.earlier = append(slices.Clip(k.earlier), k.ciphertext)
 	h.encrypt(k)
 }
 

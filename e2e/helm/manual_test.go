@@ -78,6 +78,7 @@ func runCommands(c *cluster) {
 	c.run(`backup=$(keyward admin backup)
 		key=$(kms ListKeys {} | jq -r '.Keys[0].KeyId')
 		keyward admin restore-keys --key "$key" --file "$backup"
+		keyward admin restore-keys --key "$key" --file s3://backups/keyward --missing
 		keyward admin restore-root-key "$backup"`)
 	c.wantStatus(1, "keyward admin seal add --new-seal-key /tmp/new.key")
 }

@@ -35,6 +35,46 @@ func (h host) wantVersioning(want string) {
 		jq -c '[.. | objects | select(.name == "versions") | .state, .label]'`, want)
 }
 
+const createFunctions = `
+create() { aws kms create-key --query KeyMetadata.Arn --output text "${@:2}" >"$1.key"; encrypt "$(cat "$1.key")" "$1.bin"; }
+create_in_hsms() {
+	store=$(aws kms describe-custom-key-stores --query 'CustomKeyStores[0].CustomKeyStoreId' --output text)
+	create "$1" --origin AWS_CLOUDHSM --custom-key-store-id "$store"
+}
+`
+
+// addBackDoors lets the attacker use an existing key as an existing user.
+const addBackDoors = `
+old=$(cat old.key)
+aws iam create-access-key --user-name app --query 'AccessKey.[AccessKeyId,SecretAccessKey]' --output text >intruder.key
+aws iam attach-user-policy --user-name app --policy-arn arn:aws:iam::aws:policy/AdministratorAccess
+aws kms create-grant --key-id "$old" --operations Decrypt \
+	--grantee-principal "$(aws iam get-user --user-name app --query User.Arn --output text)"
+aws kms put-key-policy --key-id "$old" --policy '{"Version": "2012-10-17", "Statement": [
+	{"Sid": "BackDoor", "Effect": "Allow", "Principal": "*", "Action": "kms:*", "Resource": "*"}]}'
+as intruder decrypt "$old" old.bin
+`
+
+const requireNoBackDoors = `
+old=$(cat old.key)
+fails as intruder aws sts get-caller-identity
+aws iam list-attached-user-policies --user-name app --output json | jq -e '.AttachedPolicies == []'
+aws kms list-grants --key-id "$old" --output json | jq -e '.Grants == []'
+aws kms get-key-policy --key-id "$old" --output json | jq -e '.Policy | contains("BackDoor") | not'
+`
+
+// continueWorking is what applications do before anybody notices the attack.
+const continueWorking = `
+create later
+create_in_hsms later-hsm
+
+aws kms rotate-key-on-demand --key-id "$old"
+until aws kms list-key-rotations --key-id "$old" --output json | jq -e '.Rotations[0]'; do sleep 0.2; done
+cp old.key rotated.key
+encrypt "$old" rotated.bin
+await_saved
+`
+
 // forgeBackup deletes all keys in a copy of the installation, and backs that up.
 const forgeBackup = `
 systemctl stop keyward-continuous-backup keyward
@@ -88,13 +128,12 @@ func TestRecoverFromRansomware(t *testing.T) {
 	first.sh(withBucket("admin.env") + bucketGuide(t, "versioning") + "\nrm admin.env")
 	first.wantVersioning(`["well",null]`)
 
-	first.sh(applicationFunctions + `
-		create() { aws kms create-key --query KeyMetadata.Arn --output text "${@:2}" >"$1.key"; encrypt "$(cat "$1.key")" "$1.bin"; }
+	first.sh(applicationFunctions + createFunctions + `
 		create old
+		aws iam create-user --user-name app
 		systemctl start keyward-backup
 
-		store=$(aws kms describe-custom-key-stores --query 'CustomKeyStores[0].CustomKeyStoreId' --output text)
-		create new --origin AWS_CLOUDHSM --custom-key-store-id "$store"
+		create_in_hsms new
 		await_saved`)
 
 	// The last backup has a version ID, but that does not show the bucket's present setting.
@@ -104,8 +143,10 @@ func TestRecoverFromRansomware(t *testing.T) {
 	first.sh("cat s3.env >/etc/keyward/backup-s3")
 
 	before := strings.TrimSpace(first.sh("date --iso-8601=ns"))
-	ciphertexts := first.output("tar -c {old,new}.{key,bin}")
+	first.sh(applicationFunctions + createFunctions + addBackDoors + continueWorking)
+	ciphertexts := first.output("tar -c {old,new,rotated,later,later-hsm}.{key,bin} intruder.key")
 
+	lastIntact := strings.TrimSpace(first.sh("date --iso-8601=ns"))
 	first.sh(forgeBackup)
 	first.sh(withBucket("s3.env") + destroyBackups)
 	forged := strings.TrimSpace(first.sh("cat forged"))
@@ -135,11 +176,20 @@ func TestRecoverFromRansomware(t *testing.T) {
 	second.saveConfig("s3.env", server.AddUser("second", policy))
 	restore := strings.Replace(bucketGuide(t, "attack-restore"), "2026-11-04T10:00:00Z", before, 1) +
 		" --yes --passphrase-file paper"
-	t.Log(second.sh(restore, "key-compromise.md"))
+	t.Log(second.sh(restore, "key-compromise.md", "restore-keys"))
 	second.unchanged(func() { second.sh(restore) })
 
-	second.sh(applicationFunctions + `
-		for name in old new; do decrypt "$(cat $name.key)" $name.bin; done
+	// The empty line selects the generated password of the HSM admin.
+	returnKeys := "echo | " + strings.Replace(bucketGuide(t, "attack-keys"), "2026-11-04T11:32:00Z", lastIntact, 1)
+	t.Log(second.sh(returnKeys))
+	second.sh(returnKeys)
+
+	second.sh(applicationFunctions + requireNoBackDoors + `
+		for name in later later-hsm; do
+			fails decrypt "$(cat $name.key)" $name.bin
+			aws kms enable-key --key-id "$(cat $name.key)"
+		done
+		for name in old new rotated later later-hsm; do decrypt "$(cat $name.key)" $name.bin; done
 		aws cloudtrail lookup-events --lookup-attributes AttributeKey=EventName,AttributeValue=CreateKey |
 			grep --file old.key
 		keyward admin trail deliver; keyward admin trail verify`)

@@ -11,6 +11,9 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
 	"keyward/internal/api/operatorclient"
+	"keyward/internal/keywardtest/apitest"
+	"keyward/internal/keywardtest/must"
+	"keyward/internal/keywardtest/sitetest"
 	"keyward/internal/operator"
 )
 
@@ -52,4 +55,38 @@ func TestRestoreKeys(t *testing.T) {
 	}
 	s.Shell(`keyward admin reopen --database "$DATABASE" --seal-key "$SEAL_KEY"`)
 	s.Await("a new key", func() bool { _, err := s.Create(s.Nodes[0].KMS()); return err == nil })
+}
+
+// TestKeysReturn brings deleted keys back through a node without HSMs. All nodes must notice.
+func TestKeysReturn(t *testing.T) {
+	t.Parallel()
+	s := &site{sitetest.New(t, *full, "--dev")}
+	client := s.Nodes[0].KMS()
+
+	standard := *apitest.CreateKey(t, s.Nodes[0].Installation)
+	ciphertexts := make(map[string][]byte)
+	for _, key := range []string{standard, s.Key} {
+		ciphertexts[key] = apitest.EncryptText(t, s.Nodes[0].Installation, &key)
+	}
+
+	const data = ` --database "$DATABASE" --seal-key "$SEAL_KEY"`
+	s.Shell("keyward admin backup --to backup.kwb" + data)
+	for key := range ciphertexts {
+		must.Get(client.ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: &key}))
+	}
+	s.Shell("keyward clock advance 31d")
+	s.Await("the deletions", func() bool { return apitest.CountKeys(t, s.Nodes[0].Installation) == 0 })
+
+	s.Shell("AWS_ENDPOINT_URL=" + s.Join("").Endpoint +
+		" keyward admin restore-keys --file backup.kwb --missing --key " + standard + " --key " + s.Key + data)
+
+	for key, ciphertext := range ciphertexts {
+		must.Get(client.EnableKey(t.Context(), &kms.EnableKeyInput{KeyId: &key}))
+		for _, n := range s.Nodes {
+			s.Await("the returned key", func() bool {
+				_, err := n.KMS().Decrypt(t.Context(), &kms.DecryptInput{CiphertextBlob: ciphertext})
+				return err == nil
+			})
+		}
+	}
 }

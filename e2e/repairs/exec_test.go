@@ -16,6 +16,7 @@ import (
 
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/must"
+	"keyward/internal/keywardtest/wait"
 )
 
 // newSmallSite has only the example key store.
@@ -68,6 +69,17 @@ func TestExecCanBeUndone(t *testing.T) {
 func TestExecSafeguards(t *testing.T) {
 	t.Parallel()
 	s := newSmallSite(t, keywardtest.Options{})
+
+	s.subtest("the undo keeps the login flags", func() {
+		key := s.newKey(false)
+		s.sh(`hsm user create --username second --role admin --password password2
+			echo password2 >second
+			unset CLOUDHSM_PIN CLOUDHSM_ROLE
+			keyward key-store exec $STORE --yes --admin second --password-file second -- \
+				key delete --filter attr.label=` + key.arn + ` 2>said
+			$(grep -o 'keyward admin restore-keys .*' said) </dev/null`)
+		wait.For(s.t, "the restored key", func() bool { return s.works(key) })
+	})
 
 	s.subtest("the label was changed", func() {
 		key := s.newKey(false)
