@@ -84,6 +84,7 @@ nav:
       - docs/operations/backup.md
       - docs/operations/backup-s3.md
       - docs/operations/restore.md
+      - docs/operations/restore-keys.md
       - docs/operations/change-passphrase.md
       - docs/operations/migrate.md
       - docs/operations/monitoring.md
