@@ -103,7 +103,8 @@ func TestStrandedKeysReturn(t *testing.T) {
 	i := keywardtest.Start(t, keywardtest.Options{Data: filepath.Join(dir, "restored"), Args: flags})
 	i.Shell(dir, prelude+`
 		fails 1 keyward admin restore-keys --file "$(cat later)" --key $ROTATING
-		$(grep -F "restore-keys --file $(cat later)" said)
+		command=$(grep 'restore-keys --file /' said)
+		$command
 		keyward admin restore-keys --file "$(cat later)" --key $ROTATING`, "")
 	apitest.CheckDecrypts(t, i, rotated)
 

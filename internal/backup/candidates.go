@@ -23,6 +23,8 @@ import (
 // Candidate is a key in a backup that the installation may lack.
 type Candidate struct {
 	operator.SavedKey // with all grants
+	// Unverified is set if its records failed their integrity check.
+	Unverified bool
 	// Outcome is the plan after KeyReturn.Plan, and the result after KeyReturn.Run.
 	Outcome operator.ReturnedKey
 }
@@ -30,20 +32,20 @@ type Candidate struct {
 // Problems of a key's records in a backup.
 const (
 	unreadableInFile = "its record in the backup is corrupted; try another backup"
-	unprovedInFile   = "its records in the backup failed their integrity check; " +
-		"try another backup, or add --default-policy"
+	unprovedInFile   = "its records in the backup cannot be verified; add --passphrase-file if the backup " +
+		"has an earlier root key, try another backup, or accept the key with --key and --default-policy"
 )
 
 // readCandidates returns the keys in the order in which they must return: by key store, because a
 // call serves only one, and with each primary key before its replicas.
-func readCandidates(
-	ctx context.Context, file *installation.Installation, found []sqlstore.FoundKey, defaultPolicy bool,
+func (r *KeyReturn) readCandidates(
+	ctx context.Context, file *installation.Installation, found []sqlstore.FoundKey,
 ) ([]*Candidate, error) {
 	all := make([]*Candidate, len(found))
 	byStore := make(map[string][]*Candidate)
 
 	for n, k := range found {
-		c, err := readCandidate(ctx, file, k, defaultPolicy)
+		c, err := r.readCandidate(ctx, file, k)
 		if err != nil {
 			return nil, err
 		}
@@ -64,27 +66,23 @@ func readCandidates(
 	return all, nil
 }
 
-// compareForReturn puts the standard key store last, so that a wrong HSM password changes nothing.
 func compareForReturn(a, b *keys.Key) int {
-	first := func(is bool) int {
-		if is {
+	rank := func(k *keys.Key) int {
+		if k.Primary() {
 			return 0
 		}
 		return 1
 	}
 
 	return cmp.Or(
-		cmp.Compare(first(a.InCluster()), first(b.InCluster())),
 		cmp.Compare(a.StoreID, b.StoreID),
 		cmp.Compare(a.ID, b.ID),
-		cmp.Compare(first(a.Primary()), first(b.Primary())),
+		cmp.Compare(rank(a), rank(b)),
 		cmp.Compare(a.ARN(), b.ARN()),
 	)
 }
 
-func readCandidate(
-	ctx context.Context, file *installation.Installation, k sqlstore.FoundKey, defaultPolicy bool,
-) (*Candidate, error) {
+func (r *KeyReturn) readCandidate(ctx context.Context, file *installation.Installation, k sqlstore.FoundKey) (*Candidate, error) {
 	c := new(Candidate)
 	c.Key = k.Key
 
@@ -100,15 +98,20 @@ func readCandidate(
 		}
 	}
 
-	err := c.readRecords(ctx, file, defaultPolicy)
-	switch corrupted := errors.Is(err, fault.ErrDamaged); {
-	case err != nil && !corrupted:
+	err := c.readRecords(ctx, file, r.DefaultPolicy)
+	if err != nil && !errors.Is(err, fault.ErrDamaged) {
 		return nil, err
-	case defaultPolicy: // the key material authenticates itself
+	}
+
+	// Key material authenticates itself, so the operator may accept the rest of a single record.
+	c.Unverified = err != nil || !k.Proved
+	if c.Unverified && (!r.DefaultPolicy || len(r.Names) == 0) {
+		c.Outcome.Problem = unprovedInFile
+	}
+
+	if r.DefaultPolicy {
 		k.Policy = keys.DefaultPolicy(k.Scope.Account)
 		k.Bound = nil
-	case corrupted || !k.Proved:
-		c.Outcome.Problem = unprovedInFile
 	}
 	return c, nil
 }

@@ -53,12 +53,12 @@ func (l LeftBehind) Warnings() (lines []string) {
 
 // ReturnAdvice says how to add the keys that the restore of a file has left behind, or is "". command
 // completes the words of a command for the restored installation.
-func (l LeftBehind) ReturnAdvice(file string, command func(words ...string) string) string {
+func (l LeftBehind) ReturnAdvice(file string, asOf time.Time, command func(words ...string) string) string {
 	const maxCommands = 3
 
 	var text string
 	for _, newer := range l.Newer[:min(len(l.Newer), maxCommands)] {
-		text += "\n  " + command(diagnosis.ReturnKeysCommand(newer.Path)...)
+		text += "\n  " + command(diagnosis.ReturnKeysCommand(newer.Path, AsOfArgs(asOf)...)...)
 	}
 	if l.Hidden.Later > 0 {
 		text += "\n  " + command(diagnosis.ReturnKeysCommand(DestinationOf(file), "--as-of", "LATER-TIME")...)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 
 	"keyward/internal/base/secret"
 	"keyward/internal/operator"
@@ -32,12 +33,12 @@ func (r *KeyReturn) Plan(ctx context.Context) (map[string]operator.HsmLogin, err
 	readable := func(c *Candidate) bool { return c.Outcome.Problem == "" }
 
 	for _, batch := range batches(r.Candidates, readable) {
-		login, err := r.send(ctx, batch, operator.ReturnKeysInput{DryRun: new(true)})
+		out, err := r.send(ctx, batch, operator.ReturnKeysInput{DryRun: new(true)})
 		if err != nil {
 			return nil, err
 		}
-		if login != nil {
-			logins[batch[0].Key.StoreID] = *login
+		if out.HsmLogin != nil {
+			logins[batch[0].Key.StoreID] = *out.HsmLogin
 		}
 	}
 	return logins, nil
@@ -57,14 +58,22 @@ func (r *KeyReturn) Run(ctx context.Context, admins map[string]HSMAdmin, report 
 		}
 	}
 
+	admins = maps.Clone(admins)
 	for _, batch := range all {
+		store := batch[0].Key.StoreID
+
 		var in operator.ReturnKeysInput
-		if admin, ok := admins[batch[0].Key.StoreID]; ok {
+		if admin, ok := admins[store]; ok {
 			in.Username = &admin.Name
 			in.Password = new(string(admin.Password.Expose()))
 		}
-		if _, err := r.send(ctx, batch, in); err != nil {
+
+		out, err := r.send(ctx, batch, in)
+		if err != nil {
 			return err
+		}
+		if out.HsmLoginFailed {
+			delete(admins, store)
 		}
 
 		for _, c := range batch {
@@ -78,7 +87,7 @@ func (r *KeyReturn) Run(ctx context.Context, admins map[string]HSMAdmin, report 
 }
 
 // send makes one call, with the first part of each key's grants.
-func (r *KeyReturn) send(ctx context.Context, batch []*Candidate, in operator.ReturnKeysInput) (*operator.HsmLogin, error) {
+func (r *KeyReturn) send(ctx context.Context, batch []*Candidate, in operator.ReturnKeysInput) (operator.ReturnKeysOutput, error) {
 	saved := make([]operator.SavedKey, len(batch))
 	for n, c := range batch {
 		saved[n] = c.part(0)
@@ -86,12 +95,12 @@ func (r *KeyReturn) send(ctx context.Context, batch []*Candidate, in operator.Re
 
 	out, err := r.call(ctx, in, saved...)
 	if err != nil {
-		return nil, err
+		return out, err
 	}
 	for n, c := range batch {
 		c.Outcome = out.Keys[n]
 	}
-	return out.HsmLogin, nil
+	return out, nil
 }
 
 // sendGrants sends the other parts of a key's grants.

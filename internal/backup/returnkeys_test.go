@@ -384,7 +384,12 @@ func TestUnusableKeysDoNotReturn(t *testing.T) {
 		}
 	}
 
-	job := naming(locked, tampered)
+	job := &KeyReturn{DefaultPolicy: true}
+	if must.Value(s.tryReturn(job, later))(t); s.state(tampered) != "" {
+		t.Error("an unverified record returns without being named")
+	}
+
+	job = naming(locked, tampered)
 	job.DefaultPolicy = true
 	s.mustReturn(job, later)
 
@@ -450,9 +455,14 @@ func TestInterruptedReturnGetsAllGrants(t *testing.T) {
 
 func (s *site) createImportedKey(validTo *time.Time) usedKey {
 	s.t.Helper()
+	created := must.Get(s.kms().CreateKey(s.t.Context(), &kms.CreateKeyInput{Origin: types.OriginTypeExternal}))
+	return s.importMaterial(created.KeyMetadata.KeyId, validTo)
+}
+
+func (s *site) importMaterial(id *string, validTo *time.Time) usedKey {
+	s.t.Helper()
 	ctx := s.t.Context()
 
-	id := must.Get(s.kms().CreateKey(ctx, &kms.CreateKeyInput{Origin: types.OriginTypeExternal})).KeyMetadata.KeyId
 	parameters := must.Get(s.kms().GetParametersForImport(ctx, &kms.GetParametersForImportInput{
 		KeyId: id, WrappingAlgorithm: types.AlgorithmSpecRsaesOaepSha256, WrappingKeySpec: types.WrappingKeySpecRsa2048,
 	}))
@@ -511,6 +521,33 @@ func TestImportedAndRelatedKeysReturn(t *testing.T) {
 	}
 }
 
+// The later of two imports decides whether key material has expired.
+func TestReturnOfRenewedImports(t *testing.T) {
+	t.Parallel()
+	s := startSite(t)
+	soon := time.Now().AddDate(0, 0, 3)
+
+	extended, shortened := s.createImportedKey(&soon), s.createImportedKey(nil)
+	earlier := s.backUp()
+	s.advanceDays(1)
+	s.importMaterial(&extended.id, nil)
+	later := s.backUp()
+
+	s = s.restoreTo(earlier)
+	s.advanceDays(2)
+	s.importMaterial(&shortened.id, &soon)
+	s.advanceDays(2)
+	wait.For(t, "the expirations", func() bool {
+		return s.state(extended) == types.KeyStatePendingImport && s.state(shortened) == types.KeyStatePendingImport
+	})
+
+	outcomes := must.Value(s.tryReturn(naming(extended, shortened), later))(t)
+	s.wantReturned(extended)
+	if outcomes[shortened.id].Problem == "" || s.state(shortened) != types.KeyStatePendingImport {
+		t.Errorf("key material that has expired here: %+v", outcomes[shortened.id])
+	}
+}
+
 func TestHSMKeysReturn(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
@@ -537,11 +574,14 @@ func TestHSMKeysReturn(t *testing.T) {
 	store := job.Candidates[0].Key.StoreID
 
 	wrong := map[string]HSMAdmin{store: {Name: logins[store].Admin, Password: secret.FromString("incorrect")}}
-	if err := job.Run(t.Context(), wrong, func(*Candidate) {}); err == nil || s.state(key) != "" {
-		t.Fatalf("with a wrong password, the key is %q: %v", s.state(key), err)
-	}
-	if must.Do(t, job.Run(t.Context(), nil, func(*Candidate) {})); job.Candidates[0].Outcome.Problem == "" || s.state(key) != "" {
-		t.Fatalf("without a password, the key is %q", s.state(key))
+	for _, admins := range []map[string]HSMAdmin{wrong, nil} {
+		job := naming()
+		must.Value(s.plan(job, later))(t)
+		must.Do(t, job.Run(t.Context(), admins, func(*Candidate) {}))
+
+		if job.Candidates[0].Outcome.Problem == "" || s.state(key) != "" {
+			t.Fatalf("with %d wrong passwords, the key is %q", len(admins), s.state(key))
+		}
 	}
 
 	s.mustReturn(naming(), later)

@@ -22,6 +22,7 @@ import (
 	"keyward/internal/installation"
 	"keyward/internal/operator"
 	"keyward/internal/services/cloudhsm"
+	"keyward/internal/services/kms/keys"
 	"keyward/internal/storage/bucket"
 	"keyward/internal/storage/sqlstore"
 )
@@ -33,8 +34,8 @@ type Search struct {
 	Storage             *Storage
 	Known               []operator.BackupFile
 	More                []string // other files, or directories with files
-	// Deleted is set if the installation has no record of the KMS key.
-	Deleted bool
+	// Deleted is the ID or ARN of the KMS key if the installation has no such key, and otherwise "".
+	Deleted string
 	// Forget is called with the IDs of the known files that were not found, which then get no place, and with their descriptions. It may be nil.
 	Forget func(ids []string, described []operator.KeyPlace) error
 }
@@ -76,7 +77,9 @@ func SearchFiles(ctx context.Context, s Search) (places []operator.KeyPlace, err
 		file := searchedFile{path: path, archive: archive{storage: storage}}
 		failed := file.withDatabase(ctx, path, root, func(i *installation.Installation) error { return file.read(ctx, i, &s.Key) })
 		found[file.record.ID] = true
-		source.consider(&file, len(places), asOf)
+		if file.canReturn(s.Deleted) && !file.made.Before(source.made) {
+			source = returnSource{file.made, len(places), diagnosis.ReturnKeysCommand(path, AsOfArgs(asOf)...)}
+		}
 		return file.place(failed)
 	}
 
@@ -91,8 +94,8 @@ func SearchFiles(ctx context.Context, s Search) (places []operator.KeyPlace, err
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
-	if s.Deleted && source.words != nil {
-		places[source.place].ReturnCommand = terminal.Command(append(source.words, "--key", s.Key.KmsKeyID)...)
+	if source.words != nil {
+		places[source.place].ReturnCommand = terminal.Command(append(source.words, "--key", s.Deleted)...)
 	}
 	return s.addMissing(places, found)
 }
@@ -102,12 +105,6 @@ type returnSource struct {
 	made  time.Time
 	place int      // the index among the results
 	words []string // of the command
-}
-
-func (s *returnSource) consider(f *searchedFile, place int, asOf time.Time) {
-	if f.hasRecord && len(f.material)+len(f.held) > 0 && !f.made.Before(s.made) {
-		*s = returnSource{f.made, place, diagnosis.ReturnKeysCommand(f.path, AsOfArgs(asOf)...)}
-	}
 }
 
 // addMissing adds the known files whose IDs were not found, or forgets them.
@@ -243,8 +240,13 @@ type searchedFile struct {
 	material []string // of KMS keys
 	held     []hsmproto.ManifestKey
 	unlisted []string // IDs of backups of clusters without a manifest
+	records  []*keys.Key
+}
 
-	hasRecord bool // of the KMS key
+// canReturn reports whether the file has both the record of a KMS key and key material.
+func (f *searchedFile) canReturn(idOrARN string) bool {
+	isNamed := func(k *keys.Key) bool { return k.ID == idOrARN || k.ARN() == idOrARN }
+	return slices.ContainsFunc(f.records, isNamed) && len(f.material)+len(f.held) > 0
 }
 
 // withDatabase opens a file with the root key, extracts its database into a temporary directory, and calls read with it.
@@ -287,7 +289,7 @@ func (f *searchedFile) read(ctx context.Context, i *installation.Installation, q
 	if err != nil {
 		return err
 	}
-	f.hasRecord = len(records) > 0
+	f.records = records
 	for _, k := range records {
 		if k.InCluster() {
 			q.BackingKeyID = k.Material.BackingKeyID

@@ -127,7 +127,7 @@ func (t target) settle(ctx context.Context, i *installation.Installation, from *
 		return made, err
 	}
 	if err := errors.Join(
-		i.NoteRestore(ctx, mark, from.made),
+		i.NoteRestore(ctx, mark, from.completeUntil()),
 		fault.UnlessNoProof(cloudtrail.NoteRestore(ctx, i.DB.Trail())),
 		i.ResetBackupFiles(ctx, from.record.ID),
 	); err != nil {
@@ -163,6 +163,17 @@ func (t target) settle(ctx context.Context, i *installation.Installation, from *
 		made.Warnings = append(made.Warnings, err)
 	}
 	return made, settleForUp(ctx, i)
+}
+
+// completeUntil returns the time up to which a file has all keys.
+func (a *archive) completeUntil() time.Time {
+	until := a.made
+	for _, gap := range a.record.Gaps {
+		if gap.Since != nil && gap.Since.Before(until) {
+			until = *gap.Since
+		}
+	}
+	return until
 }
 
 // settleForUp gives an installation of `keyward serve` the access key for DIR/env that the first start of `keyward up` would create. No

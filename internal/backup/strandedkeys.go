@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+
 	"keyward/internal/base/fault"
 	"keyward/internal/base/hardening"
 	"keyward/internal/base/rootkey"
@@ -42,6 +44,9 @@ type KeyReturn struct {
 	Candidates []*Candidate
 	Older      []string // ARNs of keys with something that is missing, but older than the restored backup
 	NotFound   []string // of Names
+	// StillDisabled counts the newer keys that have returned before, and that nobody has enabled.
+	StillDisabled int
+	Notes         []Note // about what the file may lack
 
 	config  installation.Config
 	root    *rootkey.Ring
@@ -104,6 +109,11 @@ func (r *KeyReturn) Read(ctx context.Context, from Restoration) error {
 	return r.withFile(ctx, from, func(a *archive, file *installation.Installation) error {
 		r.file = from.File
 		r.Made = a.made
+		r.Notes = GapNotes(a.record.Gaps, "a later backup may have them")
+		if a.record.Damaged {
+			r.Notes = append(r.Notes, warningNotes([]error{errDamagedFile})...)
+		}
+
 		if a.record.isSound() { // a later root key rotation may have ended the file's integrity tags
 			ctx = sqlstore.WithoutChecks(ctx)
 		}
@@ -112,7 +122,7 @@ func (r *KeyReturn) Read(ctx context.Context, from Restoration) error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", from.File, err)
 		}
-		r.Candidates, err = readCandidates(ctx, file, found, r.DefaultPolicy)
+		r.Candidates, err = r.readCandidates(ctx, file, found)
 		return err
 	})
 }
@@ -217,18 +227,21 @@ func (r *KeyReturn) findStranded(ctx context.Context, file *installation.Install
 	}
 
 	err = file.DB.EachKey(ctx, "", func(k sqlstore.FoundKey) {
-		switch present.classify(k.Key, r.cutoff) {
-		case stranded:
+		switch class := present.classify(k.Key, r.cutoff); {
+		case class == stranded, !k.Readable:
 			found = append(found, k)
-		case older:
+		case class == older:
 			r.Older = append(r.Older, k.ARN())
-		case notLacking:
+		}
+
+		if r.cutoff.Includes(k.Created) && present.has(k.ARN(), string(types.KeyStateDisabled)) {
+			r.StillDisabled++
 		}
 	})
 	return found, err
 }
 
-// presentKeys has the installation's keys, and its key material that opens.
+// presentKeys has the installation's keys, which of them are disabled, and its key material that opens.
 type presentKeys struct {
 	materialSet
 	awaitingGrants []string // ARNs
@@ -245,7 +258,9 @@ func (r *KeyReturn) readPresent(ctx context.Context) (presentKeys, error) {
 
 		return i.DB.EachKey(ctx, "", func(k sqlstore.FoundKey) {
 			corrupted := store.Damaged(k.Key)
-			present.add(k.ARN())
+			if present.add(k.ARN()); k.State == types.KeyStateDisabled {
+				present.add(k.ARN(), string(k.State))
+			}
 
 			for _, m := range k.Materials() {
 				if m.Present() && !slices.Contains(corrupted, m) {

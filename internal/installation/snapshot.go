@@ -50,7 +50,8 @@ func (s snapshot) unsaved(current []sqlstore.KeyMaterial, since, now time.Time) 
 		}
 
 		keys[m.Key] = true
-		if m.Exact && m.Added.Before(since) {
+		hasReturned := m.Added.Before(s.Time) && !s.Time.After(now) // from a backup, with its old date
+		if m.Exact && !hasReturned && m.Added.Before(since) {
 			since = m.Added
 		}
 	}

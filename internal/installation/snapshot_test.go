@@ -79,7 +79,8 @@ func TestUnsavedKeys(t *testing.T) {
 		"two rotations of a key": {current: append(added(6, true), added(5, true)...), keys: 1, since: minute(5)},
 		"no exact date":          {current: added(5, false), seen: minute(7), keys: 1, since: minute(7)},
 		"the clock was ahead":    {current: added(5, false), seen: minute(99), keys: 1, since: minute(10)},
-		"an old key returns":     {current: added(1, true), keys: 1, since: minute(3)},
+		"an old key returns":     {current: added(1, true), keys: 1, since: minute(10)},
+		"seen before the backup": {current: added(1, true), seen: minute(2), keys: 1, since: minute(3)},
 	} {
 		if keys, since := saved.unsaved(c.current, c.seen, minute(10)); keys != c.keys || !since.Equal(c.since) {
 			t.Errorf("%s: %d keys since %v", name, keys, since)

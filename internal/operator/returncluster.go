@@ -29,29 +29,34 @@ type returnCluster struct {
 	*cloudhsm.Cluster
 	unusable life.Obstacle // for all keys
 
-	lost     map[string]cloudhsm.LostKey // by KMS key ID: the key material that the cluster lacks
-	mayWrite bool                        // true in a dry run, and with a login
+	lost    map[string]cloudhsm.LostKey // by KMS key ID: the key material that the cluster lacks
+	noLogin life.Obstacle               // why that key material cannot be inserted, or ""
 
 	admin  *hsmclient.Cluster // nil without a login
 	ticket []byte
 }
 
-// openCluster compares the cluster with the file, and logs in. So a wrong password changes nothing.
+// openCluster compares the cluster with the file, and logs in before any key is stored.
 func (r *keyReturn) openCluster(ctx context.Context, in *ReturnKeysInput) (*returnCluster, error) {
 	c, err := r.compareCluster(ctx)
-	if err != nil || c.unusable != "" {
+	if err != nil || len(c.lost) == 0 || r.dryRun {
 		return c, err
 	}
-
-	hasLogin := in.Username != nil && in.Password != nil
-	c.mayWrite = r.dryRun || hasLogin
-	if r.dryRun || !hasLogin || len(c.lost) == 0 {
+	if in.Username == nil || in.Password == nil {
+		c.noLogin = errNoHsmLogin
 		return c, nil
 	}
 
-	if c.admin, err = r.hsms.logInAsAdmin(ctx, c.Cluster, *in.Username, *in.Password); err != nil {
+	c.admin, err = r.hsms.logInAsAdmin(ctx, c.Cluster, *in.Username, *in.Password)
+	if failed, ok := fault.As(err); ok {
+		c.noLogin = life.Obstacle(failed.Message)
+		r.call.Event.Additional.Add("hsmLoginError", failed.Code)
+		return c, nil
+	}
+	if err != nil {
 		return nil, err
 	}
+
 	if c.ticket, err = c.admin.Ticket(ctx); err != nil {
 		c.close(ctx)
 		return nil, hsmFault(err, "The HSMs in cluster %s are not responding.", c.ID)
@@ -136,10 +141,8 @@ func (c *returnCluster) obstacle(k *keys.Key) life.Obstacle {
 			terminal.Command("keyward", "admin", "restore-keys", "--cluster", c.ID, "--label", k.ARN()))
 	case lost.Problem != "":
 		return life.Obstacle(lost.Problem)
-	case !c.mayWrite:
-		return errNoHsmLogin
 	default:
-		return ""
+		return c.noLogin
 	}
 }
 
@@ -174,7 +177,10 @@ func (r *keyReturn) finishCluster(ctx context.Context, out *ReturnKeysOutput) er
 	switch {
 	case c.unusable != "":
 	case !r.dryRun:
-		return r.hsms.Restored(ctx, c.ID)
+		out.HsmLoginFailed = c.noLogin != ""
+		if err := r.hsms.Restored(ctx, c.ID); err != nil {
+			r.Log.Warn("returned keys stay unavailable until the next inventory", "cluster", c.ID, "error", err)
+		}
 	case slices.ContainsFunc(out.Keys, func(k ReturnedKey) bool { return k.NeedsHsmLogin }):
 		users, err := r.hsms.usersOf(ctx, c.Cluster)
 		if err != nil {

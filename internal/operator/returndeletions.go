@@ -14,8 +14,8 @@ import (
 	"keyward/internal/services/kms/life"
 )
 
-// deletionEvents are the names of the events that destroy a key or its key material.
-var deletionEvents = []string{"DeleteKey", "DeleteImportedKeyMaterial", "DeleteExpiredKeyMaterial"}
+// deletionEvents are the names of the events that life.Deletions depend on.
+var deletionEvents = []string{"DeleteKey", "DeleteImportedKeyMaterial", "DeleteExpiredKeyMaterial", "ImportKeyMaterial"}
 
 // readDeletions returns what the audit log shows about the request's keys, by ARN. For keys that the
 // operator has named, only expirations count.
@@ -33,30 +33,34 @@ func (r *keyReturn) readDeletions(ctx context.Context) (map[string]life.Deletion
 		}
 	}
 
-	all := make(map[string]life.Deletions)
+	events := make(map[string][]deletionEvent)
 	for scope, ids := range ids {
 		err := r.eachDeletion(ctx, scope, ids, func(e deletionEvent) {
-			if !isNamed || e.EventName == "DeleteExpiredKeyMaterial" {
-				all[e.keyARN()] = e.addTo(all[e.keyARN()], cutoff.File)
-			}
+			events[e.Resources[0].ARN] = append(events[e.Resources[0].ARN], e)
 		})
 		if err != nil {
 			return nil, err
 		}
 	}
 
+	all := make(map[string]life.Deletions)
 	for _, saved := range r.request.Keys {
 		k := saved.Key
-		d := all[k.ARN()]
+		d := deletionsIn(events[k.ARN()], cutoff.File)
+
 		d.Related = slices.ContainsFunc(saved.RelatedRegions, func(region string) bool {
-			return all[arn.Scope{Account: k.Scope.Account, Region: region}.Key(k.ID)].Key
+			related := deletionsIn(events[arn.Scope{Account: k.Scope.Account, Region: region}.Key(k.ID)], cutoff.File)
+			return related.Key || len(related.Material) > 0
 		})
+		if isNamed {
+			d = life.Deletions{Expired: d.Expired}
+		}
 		all[k.ARN()] = d
 	}
 	return all, nil
 }
 
-// eachDeletion visits the successful deletionEvents of some keys.
+// eachDeletion visits the successful deletionEvents of some keys, newest first.
 func (r *keyReturn) eachDeletion(ctx context.Context, scope arn.Scope, ids []string, visit func(deletionEvent)) error {
 	for search := (cloudtrail.History{Scope: scope, Resources: ids, Limit: maxPast}); ; {
 		events, token, err := r.Trail.History(ctx, search)
@@ -93,18 +97,23 @@ func parseDeletion(event types.Event) (e deletionEvent, ok bool) {
 	return e, err == nil && e.ErrorCode == "" && len(e.Resources) > 0
 }
 
-func (e deletionEvent) keyARN() string { return e.Resources[0].ARN }
+// deletionsIn takes one key's events, newest first. An expiration counts only if it ended an import
+// that is newer than the file. Otherwise, the file's own expiration date is the later decision.
+func deletionsIn(events []deletionEvent, file time.Time) (d life.Deletions) {
+	var expired []string
 
-// addTo ignores an expiration before the file was made: the file then has a later import.
-func (e deletionEvent) addTo(d life.Deletions, file time.Time) life.Deletions {
-	switch e.EventName {
-	case "DeleteKey":
-		d.Key = true
-	case "DeleteImportedKeyMaterial":
-		d.Material = append(d.Material, e.ResponseElements.KeyMaterialID)
-	case "DeleteExpiredKeyMaterial":
-		if !e.EventTime.Before(file) {
-			d.Expired = append(d.Expired, e.ServiceEventDetails.KeyMaterialID)
+	for _, e := range events {
+		switch id := e.ResponseElements.KeyMaterialID; e.EventName {
+		case "DeleteKey":
+			d.Key = true
+		case "DeleteImportedKeyMaterial":
+			d.Material = append(d.Material, id)
+		case "DeleteExpiredKeyMaterial":
+			expired = append(expired, e.ServiceEventDetails.KeyMaterialID)
+		case "ImportKeyMaterial":
+			if slices.Contains(expired, id) && !e.EventTime.Before(file.Add(-time.Second)) { // both are rounded
+				d.Expired = append(d.Expired, id)
+			}
 		}
 	}
 	return d

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -53,6 +55,8 @@ type SavedKey struct {
 type ReturnKeysOutput struct {
 	Keys     []ReturnedKey
 	HsmLogin *HsmLogin // of a dry run in which a key NeedsHsmLogin
+	// HsmLoginFailed means that the password must not be sent again, because that would lock the admin.
+	HsmLoginFailed bool
 }
 
 // HsmLogin says whose password a call needs.
@@ -73,6 +77,10 @@ type ReturnedKey struct {
 	State         types.KeyState
 	PrimaryRegion string
 	ValidTo       *time.Time
+
+	// AbsentPrincipals are named in the policy or the grants of an added key, but do not exist. New
+	// ones with these names get no access.
+	AbsentPrincipals []string
 
 	Skipped string // see life.Merged
 	Locked  bool   // the Problem is that nobody could enable it
@@ -166,6 +174,12 @@ func (r *keyReturn) returnKey(ctx context.Context, saved *SavedKey) (ReturnedKey
 	}
 
 	result := describeReturn(done)
+	if done.Added && r.dryRun {
+		if result.AbsentPrincipals, err = r.absentPrincipals(ctx, saved); err != nil {
+			return asProblem(err)
+		}
+	}
+
 	if r.cluster != nil && done.Key != nil {
 		return result, r.returnMaterial(ctx, saved, &result)
 	}
@@ -192,6 +206,27 @@ func (r *keyReturn) findObstacle(ctx context.Context, saved *SavedKey) (life.Obs
 		return errLocked, err
 	}
 	return "", nil
+}
+
+func (r *keyReturn) absentPrincipals(ctx context.Context, saved *SavedKey) (absent []string, _ error) {
+	ids := make(map[string]string)
+	maps.Copy(ids, saved.Key.Bound)
+	for _, g := range saved.Grants {
+		if g.Grantee.ID != "" && keys.PrincipalKindOf(g.Grantee.ARN) != keys.AccountPrincipal {
+			ids[g.Grantee.ARN] = g.Grantee.ID
+		}
+	}
+
+	for _, name := range slices.Sorted(maps.Keys(ids)) {
+		_, exists, err := r.Identity.Name(ctx, ids[name])
+		if err != nil {
+			return nil, err
+		}
+		if !exists {
+			absent = append(absent, name)
+		}
+	}
+	return absent, nil
 }
 
 // asProblem lets the other keys continue after an error that concerns only one.
@@ -230,7 +265,7 @@ func describeReturn(done life.Returned) ReturnedKey {
 	lacked := strings.Join(done.Lacked, ", ")
 	switch {
 	case lacked != "" && k.Imported():
-		result.Problem = "its imported key material " + lacked + " has expired, and does not return"
+		result.Problem = "its imported key material " + lacked + " has expired, or is corrupted in the backup"
 	case lacked != "":
 		result.Problem = "the backup's copy of its key material " + lacked + " is corrupted; try another backup"
 	case k.State == types.KeyStatePendingImport && k.Material.ID != "" && (done.Added || done.Skipped == ""):

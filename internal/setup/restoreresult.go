@@ -32,7 +32,7 @@ func (h *host) restoreResult() (string, error) {
 	for _, warning := range h.describeLeftBehind() {
 		lines = append(lines, "warning: "+warning)
 	}
-	if advice := p.leftBehind.ReturnAdvice(p.file, terminal.Command); advice != "" {
+	if advice := p.leftBehind.ReturnAdvice(p.file, h.AsOf, terminal.Command); advice != "" {
 		lines = append(lines, advice)
 	}
 	if h.destination.unusable != nil {

@@ -113,7 +113,7 @@ func (c *RestoreCommand) report(env target.Env, made backup.Restored) error {
 	reportNotes(env, made.Notes(c.Data))
 	backupchoice.ReportLeftBehind(env.Env, made.LeftBehind, "To restore another backup instead, "+
 		"repeat the command with that file, and a new data directory or database.")
-	if advice := made.LeftBehind.ReturnAdvice(c.File, c.returnCommand); advice != "" {
+	if advice := made.LeftBehind.ReturnAdvice(c.File, c.AsOfTime(), c.returnCommand); advice != "" {
 		_, _ = fmt.Fprintln(env.Stderr, terminal.VisibleLines(advice))
 	}
 
@@ -134,6 +134,9 @@ func (c *RestoreCommand) report(env target.Env, made backup.Restored) error {
 func (c *RestoreCommand) returnCommand(words ...string) string {
 	if c.S3Config != "" && !c.forChart {
 		words = append(words, "--s3-config", c.S3Config)
+	}
+	if c.PassphraseFile != "" && !c.forChart {
+		words = append(words, "--passphrase-file", c.PassphraseFile)
 	}
 	return c.command(words[1:]...)
 }

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/alecthomas/kong"
+
 	"keyward/internal/backup"
 	"keyward/internal/base/backupfile"
 	"keyward/internal/base/terminal"
@@ -17,7 +19,7 @@ import (
 )
 
 // Validate is called by the parser.
-func (c *RestoreKeys) Validate() error {
+func (c *RestoreKeys) Validate(parsed *kong.Context) error {
 	forCluster := len(c.Label) > 0 || c.Backup != "" || c.AllowDuplicateLabels
 	forMissing := c.DefaultPolicy || c.PassphraseFile != "" || !c.AsOfTime().IsZero()
 	isRepair := c.File != "" && !c.Missing
@@ -42,8 +44,10 @@ func (c *RestoreKeys) Validate() error {
 		return errors.New("--password-file and --dry-run require --cluster or --missing")
 	case isRepair && len(c.Key) == 0:
 		return errors.New("--file requires --key KEY-ID to repair a corrupted key, or --missing to add missing keys")
-	case c.Missing && slices.Contains(c.Key, ""): // an unset variable must not select all keys
-		return errors.New("--key is empty")
+	case c.Missing && len(c.Key) == 0 && cli.IsTyped(parsed, cli.FlagNamed(parsed.Flags(), "key")):
+		return errors.New("--key is empty") // an unset variable must not select all keys
+	case c.Missing && slices.ContainsFunc(c.Key, func(name string) bool { return strings.Contains(name, "alias/") }):
+		return errors.New("--key requires a key ID or ARN, not an alias; the alias's CreateAlias event has the ID")
 	}
 	return cmp.Or(c.RequireBucket(c.File), c.RootKeyFlags.Validate())
 }
@@ -94,13 +98,13 @@ func reportRepair(env target.Env, r installation.RepairedKey) (hint string) {
 		say("nothing was changed; --force would restore its " + strings.Join(r.Parts, ", "))
 		hint = cmp.Or(hint, "try another backup file, "+
 			"or check that the printed policy is not too permissive and add --force")
-	case len(r.Damaged) == 0 && !r.Unproved:
+	case len(r.Damaged)+len(r.Unknown) == 0 && !r.Unproved:
 		say("the key is not corrupted")
 	}
 	if len(r.Unknown) > 0 {
 		say("only the backup has its key material " + shortIDs(r.Unknown) + ", which --missing would add")
 		if !r.Stored {
-			hint = cmp.Or(hint, "to add the key material, repeat the command with --missing")
+			hint = cmp.Or(hint, "to add the key material, repeat the command with --missing --key "+terminal.Command(r.Scope.Key(r.ID)))
 		}
 	}
 	if r.Unproved {

@@ -28,24 +28,32 @@ func (c *RestoreKeys) returnMissing(ctx context.Context, env target.Env) error {
 	}
 
 	job := &backup.KeyReturn{Names: c.Key, DefaultPolicy: c.DefaultPolicy}
-	if err := job.Open(ctx, config); err != nil {
-		return c.Explain(env, "restoring keys", c.explainReading(err, false))
+	if err := job.Open(ctx, config); errors.Is(err, backup.ErrNeedsKeys) {
+		return c.explainReading(err)
+	} else if err != nil {
+		return c.Explain(env, "restoring keys", err)
 	}
 
 	i, err := c.connectAsWriter(ctx, env, config, job)
 	if err != nil {
 		return err
 	}
+
+	isDirectory := backup.IsDirectory(c.File) // then the choice of a file is announced
 	if err := c.readBackup(ctx, env, job); err != nil {
-		return c.explainReading(err, true)
+		return c.explainReading(err)
 	}
+	if !isDirectory {
+		_, _ = fmt.Fprintf(env.Stderr, "Using the backup from %s.\n", job.Made.UTC().Format(minuteLayout))
+	}
+	reportNotes(env, job.Notes)
 
 	logins, err := job.Plan(ctx)
 	if err != nil {
 		return err
 	}
 	report := returnReport{out: env.Stdout, job: job, dryRun: c.DryRun}
-	if report.printPlan(c.File) && !c.DryRun && cli.IsTerminal(env.Stdin) {
+	if report.printPlan() && !c.DryRun && cli.IsTerminal(env.Stdin) {
 		if err := env.ConfirmQuestion(ctx, "Add these to the installation?"); err != nil {
 			return err
 		}
@@ -105,12 +113,10 @@ func (c *RestoreKeys) readBackup(ctx context.Context, env target.Env, job *backu
 	})
 }
 
-func (c *RestoreKeys) explainReading(err error, isAboutFile bool) error {
+func (c *RestoreKeys) explainReading(err error) error {
 	switch {
 	case errors.Is(err, backup.ErrNeedsKeys):
 		return cli.Hinted(err, "name each key that should return with --key KEY-ID")
-	case !isAboutFile:
-		return err
 	case errors.Is(err, backup.ErrUnrelated):
 		return cli.Hinted(err, "its keys cannot be used here; restore it as a separate installation: "+
 			terminal.Command("keyward", "admin", "restore", c.File, "--data")+" DIR")

@@ -2,6 +2,7 @@ package backups
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -30,6 +31,7 @@ type returnReport struct {
 	dryRun bool
 
 	policies map[string]string // the first key ID for each policy that was printed
+	added    map[string]bool   // the IDs of the keys that the plan adds
 }
 
 // say prints a line. Its arguments come from a file that an attacker may have written.
@@ -38,21 +40,20 @@ func (r *returnReport) say(indent int, format string, args ...any) {
 }
 
 // printPlan reports whether anything would change.
-func (r *returnReport) printPlan(file string) (changes bool) {
-	r.say(0, "The backup %s is from %s.", file, r.job.Made.UTC().Format(minuteLayout))
+func (r *returnReport) printPlan() (changes bool) {
 	r.policies = make(map[string]string)
+	r.added = make(map[string]bool)
 
 	for _, c := range r.job.Candidates {
 		plan := &c.Outcome
 		changes = changes || plan.Changes()
 
 		if plan.Changes() || plan.Problem != "" {
-			r.say(0, "")
 			r.say(0, "%s", c.Key.ARN())
 			r.printKeyPlan(c)
+			r.say(0, "")
 		}
 	}
-	r.say(0, "")
 	return changes
 }
 
@@ -60,7 +61,12 @@ func (r *returnReport) printKeyPlan(c *backup.Candidate) {
 	plan := &c.Outcome
 
 	if plan.Added {
-		r.say(1, "returns as %s", plan.State)
+		role := describeRole(c)
+		if r.added[c.Key.ID] { // the plan for this key does not know that a related one returns first
+			role = ""
+		}
+		r.added[c.Key.ID] = true
+		r.say(1, "returns as %s%s", plan.State, role)
 	}
 	for _, gain := range plan.Gains {
 		if gain.KeyArn == c.Key.ARN() {
@@ -84,6 +90,12 @@ func (r *returnReport) printKeyPlan(c *backup.Candidate) {
 			r.say(1, "grant %.8s: %s", g.ID, describeGrant(g))
 		}
 	}
+	for _, name := range plan.AbsentPrincipals {
+		r.say(1, "no access for %s, which does not exist here; a new principal with this name gets none either", name)
+	}
+	if c.Unverified && plan.Problem == "" {
+		r.say(1, "WARNING: its records in the backup failed their integrity check, so check the details above")
+	}
 	if plan.Problem != "" {
 		r.say(1, "PROBLEM: %s", plan.Problem)
 	}
@@ -92,7 +104,7 @@ func (r *returnReport) printKeyPlan(c *backup.Candidate) {
 func (r *returnReport) printRecord(c *backup.Candidate) {
 	k := c.Key
 
-	r.say(1, "%s, origin %s, created %s", k.Spec, k.Origin, k.Created.UTC().Format(minuteLayout))
+	r.say(1, "%s, origin %s, created %s, %s in the backup", k.Spec, k.Origin, k.Created.UTC().Format(minuteLayout), k.State)
 	if k.Description != "" {
 		r.say(1, "description: %s", k.Description)
 	}
@@ -184,9 +196,9 @@ func describeRole(c *backup.Candidate) string {
 	case (primary == c.Key.Scope.Region) == c.Key.Primary():
 		return ""
 	case c.Key.Primary():
-		return ", now a replica of the key in " + primary
+		return ", and as a replica of the key in " + primary
 	default:
-		return ", now the primary key"
+		return ", and as the primary key"
 	}
 }
 
@@ -202,8 +214,10 @@ func (r *returnReport) conclude() error {
 			failed++
 		case result.Changes():
 			changed++
-			if result.State == types.KeyStateDisabled && disabled == nil {
-				disabled = c.Key
+
+			// Other existing keys were disabled on purpose.
+			if result.State == types.KeyStateDisabled && (result.Added || c.Key.Imported()) {
+				disabled = cmp.Or(disabled, c.Key)
 			}
 		}
 
@@ -216,11 +230,19 @@ func (r *returnReport) conclude() error {
 	}
 	r.printOlder(older)
 
+	if r.job.StillDisabled > 0 {
+		r.say(0, "Already here, and still disabled: %s.", backup.NumberOfKeys(r.job.StillDisabled))
+	}
+
+	fully := ""
+	if failed > 0 {
+		fully = " completely"
+	}
 	switch {
 	case r.dryRun:
-		r.say(0, "Nothing was changed. Without --dry-run, %s would be restored.", backup.NumberOfKeys(changed))
+		r.say(0, "Nothing was changed. Without --dry-run, %s would be restored%s.", backup.NumberOfKeys(changed), fully)
 	case changed > 0:
-		r.say(0, "Restored %s, and tested the key material.", backup.NumberOfKeys(changed))
+		r.say(0, "Restored %s%s, and tested the key material.", backup.NumberOfKeys(changed), fully)
 	case failed+len(r.job.NotFound) == 0:
 		r.say(0, "Nothing was changed.")
 	}
@@ -238,11 +260,12 @@ func (r *returnReport) printOlder(arns []string) {
 
 	r.say(0, "Skipped %s whose missing parts are older than the restored backup. To return one, add --key:",
 		backup.NumberOfKeys(len(arns)))
-	for _, arn := range arns[:min(len(arns), maxOlder)] {
+	for n, arn := range arns {
+		if n == maxOlder && !r.dryRun {
+			r.say(1, "… (--dry-run lists all)")
+			return
+		}
 		r.say(1, "%s", arn)
-	}
-	if len(arns) > maxOlder {
-		r.say(1, "…")
 	}
 }
 
@@ -255,9 +278,8 @@ func (r *returnReport) failure(failed int) error {
 	}
 	if failed > 0 {
 		return cli.Hinted(
-			fmt.Errorf("%s cannot be fully restored", backup.NumberOfKeys(failed)),
-			"correct each problem and repeat the command; if a key's custom key store is gone, "+
-				"restore the backup as a separate installation, and decrypt your data there",
+			fmt.Errorf("%s cannot be restored completely", backup.NumberOfKeys(failed)),
+			"correct each problem that is listed above, and repeat the command",
 		)
 	}
 	return nil

@@ -107,9 +107,12 @@ func (c *WhereCommand) searchFiles(ctx context.Context, env target.Env, i *targe
 		return nil, err
 	}
 	search := backup.Search{Config: selected, Key: located.Query, Known: located.Files, More: c.Files, Storage: c.Storage()}
-	search.Deleted = slices.ContainsFunc(located.Places, func(p operator.KeyPlace) bool {
-		return p.Kind == operator.PlaceDatabase && p.ID == "" && p.Finding == operator.Lacks
-	})
+	isRecord := func(p operator.KeyPlace) bool {
+		return p.Kind == operator.PlaceDatabase && (p.ID == c.Key || strings.HasSuffix(p.ID, "/"+c.Key))
+	}
+	if !slices.ContainsFunc(located.Places, isRecord) {
+		search.Deleted = c.Key
+	}
 	if c.ForgetMissingFiles {
 		search.Forget = func(ids []string, described []operator.KeyPlace) error {
 			for some := range slices.Chunk(ids, operator.MaxRemovedFiles) {

@@ -144,8 +144,8 @@ func (m *Manager) findMaterial(
 	return ownKeys(ctx, pool, hsmproto.FindKeysRequest{ID: &id})
 }
 
-// requireOrphan checks a result of findMaterial. No KMS key can start using the material
-// afterwards, because CreateKey always generates a new backing key.
+// requireOrphan checks a result of findMaterial. CreateKey never reuses key material. A key that
+// returns from a backup in the moment before the deletion must return again, from the same file.
 func (m *Manager) requireOrphan(
 	ctx context.Context, scope arn.Scope, keyARN string, key hsmproto.Key,
 ) error {

@@ -56,12 +56,12 @@ func (t kmsTx) GrantCursor(key keys.KeyRef) (string, error) {
 	return string(cursor.value), nil
 }
 
-func (t kmsTx) SetGrantCursor(key keys.KeyRef, grantID string) error {
+func (t kmsTx) SetGrantCursor(key keys.KeyRef, cursor string) error {
 	name := grantCursorPrefix + key.Scope.Key(key.ID)
-	if grantID == "" {
+	if cursor == "" {
 		return t.exec(`DELETE FROM setting WHERE name = ?`, name)
 	}
-	return t.storeSetting(name, []byte(grantID))
+	return t.storeSetting(name, []byte(cursor))
 }
 
 // KeysAwaitingGrants returns the ARNs of the keys that have a keys.Tx.GrantCursor.

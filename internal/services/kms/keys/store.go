@@ -97,9 +97,9 @@ type Tx interface {
 	// and returns ErrDiscardPending if one may have begun. It returns fault.ErrNotFound if the key store
 	// does not exist.
 	ReinstateKey(*Key) error
-	// GrantCursor returns the ID of the last grant that has returned with a key, or "" unless more must follow.
+	// GrantCursor says how far the grants of a returning key have been stored, or is "" unless more must follow.
 	GrantCursor(KeyRef) (string, error)
-	SetGrantCursor(key KeyRef, grantID string) error
+	SetGrantCursor(key KeyRef, cursor string) error
 	// UpdateKey replaces the key and increments k.Version. It returns fault.ErrConflict if k.Version is not the current
 	// one.
 	UpdateKey(k *Key) error

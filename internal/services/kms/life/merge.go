@@ -34,9 +34,9 @@ func (c Cutoff) IncludesMaterial(k *keys.Key, m *keys.MaterialRecord) bool {
 // for asymmetric and HMAC keys, so "" stands for their only key material.
 type Deletions struct {
 	Key      bool
-	Related  bool     // a related multi-Region key was deleted
+	Related  bool     // a related multi-Region key or its imported key material was deleted
 	Material []string // IDs of imported key material
-	Expired  []string // IDs of key material that has expired since the file was made
+	Expired  []string // IDs of key material that was imported again after the file was made, and has expired
 }
 
 // Selection says what may return from a backup.
@@ -65,7 +65,8 @@ const (
 	ErrPrimaryEnds  Obstacle = "its primary key is pending deletion; cancel that first"
 	ErrPrimaryEmpty Obstacle = "its primary key has no key material; return or import that first"
 
-	ErrNoKeyStore       Obstacle = "its custom key store does not exist"
+	ErrNoKeyStore Obstacle = "its custom key store does not exist; " +
+		"restore the backup as a separate installation, and decrypt your data there"
 	ErrExternalKeyInUse Obstacle = "another KMS key uses its external key"
 )
 
@@ -114,15 +115,15 @@ func (sel Selection) Merge(saved *SavedKey, family []*keys.Key, now time.Time) (
 			m.extend(member)
 		}
 	}
-	m.noteLacked(saved.Key)
+	m.noteLacked(saved)
 	return m.Merged, nil
 }
 
-// skipsKey decides on a missing key. A replica without a family would also bring back the key
-// material of its deleted relatives, so it must be selected for them too.
+// skipsKey decides on a missing key. A replica has the key material of its relatives, so it must not
+// bring back what was deleted with them.
 func (sel Selection) skipsKey(saved *SavedKey, hasFamily bool) (why string) {
 	switch {
-	case sel.Deleted.Key, !hasFamily && sel.Deleted.Related:
+	case sel.Deleted.Key, sel.Deleted.Related && (!hasFamily || saved.Key.Imported()):
 		return SkippedAsDeleted
 	case !sel.Cutoff.Includes(saved.Key.Created), !hasFamily && !sel.Cutoff.Includes(saved.FirstCreated):
 		return SkippedAsOlder
@@ -310,13 +311,13 @@ func putMaterial(k *keys.Key, material keys.MaterialRecord) {
 }
 
 // noteLacked sets Lacked.
-func (m *merge) noteLacked(saved *keys.Key) {
-	if saved.InCluster() {
+func (m *merge) noteLacked(saved *SavedKey) {
+	if saved.Key.InCluster() {
 		return
 	}
 
-	for _, material := range saved.Materials() {
-		wasUsable := material.Present() || !saved.Imported()
+	for _, material := range saved.Key.Materials() {
+		wasUsable := material.Present() || !saved.Key.Imported() || slices.Contains(saved.Corrupted, material.ID)
 		if !wasUsable || isPending(material) || m.from.Record(material.ID).Present() {
 			continue
 		}

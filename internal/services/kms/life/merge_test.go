@@ -114,6 +114,7 @@ func TestMerge(t *testing.T) {
 	for name, c := range map[string]struct {
 		saved        *keys.Key
 		firstCreated time.Time
+		corrupted    []string
 		family       family
 		life.Selection
 
@@ -180,6 +181,10 @@ func TestMerge(t *testing.T) {
 			saved: key("a b*", imported), family: family{key("", imported, pendingImport)},
 			Selection: life.Selection{Cutoff: stranded}, want: "Disabled b* a",
 		},
+		"an import is corrupted in the file": {
+			saved: key("a -b*", imported), corrupted: []string{"b"}, family: family{key("a*", imported)},
+			want: "Enabled a*", lacked: "b",
+		},
 		"pending key material has encrypted nothing": {
 			saved: key("a* b?", imported), family: family{key("a*", imported)}, want: "Enabled a*",
 		},
@@ -210,6 +215,12 @@ func TestMerge(t *testing.T) {
 			saved: key("a*", newer, in("west", "east")), firstCreated: before,
 			Selection: life.Selection{Cutoff: stranded}, skipped: life.SkippedAsOlder,
 		},
+		"a replica of key material that was deleted here": {
+			saved:     key("a*", newer, imported, in("west", "east")),
+			family:    family{key("-a*", imported, pendingImport, in("east", "east"))},
+			Selection: life.Selection{Cutoff: stranded, Deleted: life.Deletions{Related: true}},
+			want:      "east<east PendingImport -a*", skipped: life.SkippedAsDeleted,
+		},
 		"a replica of a key that was deleted here": {
 			saved:     key("a*", newer, in("west", "east")),
 			Selection: life.Selection{Cutoff: stranded, Deleted: life.Deletions{Related: true}}, skipped: life.SkippedAsDeleted,
@@ -217,7 +228,7 @@ func TestMerge(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			saved := &life.SavedKey{Key: c.saved, FirstCreated: c.firstCreated}
+			saved := &life.SavedKey{Key: c.saved, FirstCreated: c.firstCreated, Corrupted: c.corrupted}
 			if saved.FirstCreated.IsZero() {
 				saved.FirstCreated = c.saved.Created
 			}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"keyward/internal/api/audit"
@@ -25,6 +26,8 @@ type SavedKey struct {
 	// but the last.
 	Grants     []keys.Grant
 	MoreGrants bool
+	// Corrupted has the IDs of key material that Return has removed from Key, because it does not open.
+	Corrupted []string
 }
 
 // Return is the input of Service.Return.
@@ -46,11 +49,15 @@ type Returned struct {
 	AwaitsGrants          bool // the key's remaining grants must follow
 }
 
+// ReturnKind is a kind for Tx.Replaces that makes nodes of 0.9.0 empty their caches, because they do
+// not know it. They keep the grants of the keys that they delete.
+const ReturnKind = "returned key"
+
 var errRollBack = errors.New("kms: nothing to store")
 
 // Return adds what the installation lacks of a key, in one transaction. It does not touch HSMs.
 func (s *Service) Return(ctx context.Context, r Return) (result Returned, err error) {
-	r.Key = s.rewrap(r.Key)
+	s.rewrap(&r.SavedKey)
 
 	err = s.Records.ChangeFamily(ctx, nil, r.Key, func(tx keys.Tx, family []*keys.Key) (err error) {
 		result = Returned{}
@@ -77,15 +84,20 @@ func (s *Service) Return(ctx context.Context, r Return) (result Returned, err er
 	return result, nil
 }
 
-// rewrap returns a copy of k without the key material that does not open.
-func (s *Service) rewrap(k *keys.Key) *keys.Key {
-	k = cloneKey(k)
-	for _, m := range k.Materials() {
-		if m.Present() {
-			m.Wrapped, _ = s.Material.Default.Rewrap(k, m) // Merge reports it if it is needed
+// rewrap replaces saved.Key with a copy whose key material is under the newest secret of the root key.
+func (s *Service) rewrap(saved *SavedKey) {
+	saved.Key = cloneKey(saved.Key)
+
+	for _, m := range saved.Key.Materials() {
+		if !m.Present() {
+			continue
+		}
+
+		var err error
+		if m.Wrapped, err = s.Material.Default.Rewrap(saved.Key, m); err != nil {
+			saved.Corrupted = append(saved.Corrupted, m.ID)
 		}
 	}
-	return k
 }
 
 func (r *Return) touched() keys.Touched {
@@ -122,7 +134,13 @@ func (s *Service) storeReturn(tx keys.Tx, r *Return, family []*keys.Key, result 
 			return false, err
 		}
 	}
-	finished, err := returnGrants(tx, &r.SavedKey, result)
+	if result.Added && r.Cutoff.Restored.IsZero() { // only a key that is named can have been deleted here
+		if err := tx.Replaces(ReturnKind, ""); err != nil {
+			return false, err
+		}
+	}
+
+	finished, err := returnGrants(tx, r, result)
 	if err != nil {
 		return false, err
 	}
@@ -190,17 +208,21 @@ func returnAliases(tx keys.Tx, aliases []keys.Alias, result *Returned) error {
 	return nil
 }
 
-// returnGrants adds grants only to a key that is returning. The cursor lets an interrupted return
-// continue, without reviving the grants that have returned and were revoked since.
-func returnGrants(tx keys.Tx, saved *SavedKey, result *Returned) (finished bool, err error) {
+// returnGrants adds grants only to a key that is returning from the same file. The cursor lets an
+// interrupted return continue, without reviving the grants that have returned and were revoked since.
+func returnGrants(tx keys.Tx, r *Return, result *Returned) (finished bool, _ error) {
+	source := fmt.Sprint(r.Cutoff.File.Unix(), " ", result.Key.Created.UnixMilli(), " ")
+
 	var cursor string
 	if !result.Added {
-		if cursor, err = tx.GrantCursor(saved.Key.Ref()); cursor == "" || err != nil {
+		stored, err := tx.GrantCursor(r.Key.Ref())
+		var isReturning bool
+		if cursor, isReturning = strings.CutPrefix(stored, source); !isReturning || err != nil {
 			return false, err
 		}
 	}
 
-	for _, grant := range saved.Grants {
+	for _, grant := range r.Grants {
 		if grant.ID <= cursor {
 			continue
 		}
@@ -214,11 +236,10 @@ func returnGrants(tx keys.Tx, saved *SavedKey, result *Returned) (finished bool,
 		}
 	}
 
-	result.AwaitsGrants = saved.MoreGrants
-	if !saved.MoreGrants {
-		cursor = ""
+	if result.AwaitsGrants = r.MoreGrants; result.AwaitsGrants {
+		return false, tx.SetGrantCursor(r.Key.Ref(), source+cursor)
 	}
-	return cursor == "", tx.SetGrantCursor(saved.Key.Ref(), cursor)
+	return true, tx.SetGrantCursor(r.Key.Ref(), "")
 }
 
 func (r *Return) events(result *Returned) (events []*audit.Event) {
