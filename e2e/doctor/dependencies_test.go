@@ -48,7 +48,7 @@ keyward clock advance 100d`, "")
 	encrypt(t, c.Config(), "1234abcd-12ab-34cd-56ef-1234567890ab", "a", 1, "NotFoundException")
 	c.expect(t, 0, nil, nil, "rejected:", "NotFoundException")
 
-	explanation := []string{key + " was deleted on", "user/guard scheduled", "predates the deletion", "admin locate-key"}
+	explanation := []string{key + " was deleted on", "user/guard scheduled", "predates the deletion", "admin locate-key", "--missing"}
 	c.expect(t, 1, nil, []string{"--key", key}, explanation...)
 	c.expect(t, 1, nil, []string{"--key", newer}, "no record of a backup file")
 
