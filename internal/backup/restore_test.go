@@ -207,6 +207,24 @@ func TestRepairFromAFile(t *testing.T) {
 	}
 }
 
+// A repetition recognizes the PostgreSQL database that the interrupted restore has filled by its mark.
+func TestRepeatedRestoreKeepsItsMark(t *testing.T) {
+	t.Parallel()
+	s := startSite(t)
+	r := s.restoration(s.backUp())
+
+	writeFile(t, filepath.Join(r.Data, installation.RestoringFile), "interrupted")
+	must.Value(Restore(t.Context(), r))(t)
+
+	must.Do(t, inspect(t.Context(), installation.Config{Data: r.Data}, func(i *installation.Installation) error {
+		last, err := i.LastRestore(t.Context())
+		if string(last.Mark) != "interrupted" {
+			t.Errorf("the mark is %q", last.Mark)
+		}
+		return err
+	}))
+}
+
 // An operator who erases a key relies on each file that may have it being listed.
 func TestSearchFiles(t *testing.T) {
 	t.Parallel()
@@ -221,7 +239,8 @@ func TestSearchFiles(t *testing.T) {
 	must.Do(t, os.Remove(moved))
 	workCopy := writeFile(t, installation.Dir(s.config.Data).Path(installation.BackupDir, installation.SQLiteFile), "")
 
-	search := Search{Config: s.config, Storage: new(Storage), Key: cloudhsm.KeyQuery{KmsKeyID: key.id}}
+	renamed := copyFile(t, after, filepath.Join(t.TempDir(), "renamed"))
+	search := Search{Config: s.config, Storage: new(Storage), Key: cloudhsm.KeyQuery{KmsKeyID: key.id}, More: []string{renamed}}
 	must.Do(t, inspect(t.Context(), s.config, func(i *installation.Installation) (err error) {
 		search.Known, err = i.Backups().Files(t.Context())
 		return err
@@ -236,7 +255,7 @@ func TestSearchFiles(t *testing.T) {
 	}
 
 	want := map[string]operator.Finding{
-		before: operator.Lacks, after: operator.Has, continuous: operator.Has,
+		before: operator.Lacks, after: operator.Has, continuous: operator.Has, renamed: operator.Has,
 		unreadable: operator.NotSearched, workCopy: operator.NotSearched,
 		"": operator.NotSearched, // the moved file
 	}
