@@ -118,11 +118,7 @@ func checkFile(ctx context.Context, file io.Reader, r Restoration) (result *Repo
 	if err != nil {
 		return nil, err
 	}
-	seal, err := r.sealer(ctx, installation.Dir(r.Data))
-	if err != nil {
-		return nil, err
-	}
-	opener, err := r.opener(ctx, seal)
+	opener, err := r.fileOpener(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -55,6 +55,15 @@ func (r Restoration) opener(ctx context.Context, seal rootkey.Sealer) (rootkey.S
 	return rootkey.Passphrase(passphrase)
 }
 
+// fileOpener is opener for a caller that needs the seal for nothing else.
+func (r Restoration) fileOpener(ctx context.Context) (rootkey.Sealer, error) {
+	seal, err := r.sealer(ctx, installation.Dir(r.Data))
+	if err != nil {
+		return nil, err
+	}
+	return r.opener(ctx, seal)
+}
+
 // quietOpener returns the part of an opener that asks no question and logs in to no device.
 func (r Restoration) quietOpener(opener rootkey.Sealer) rootkey.Sealer {
 	if r.Seal != "" && r.Passphrase.Empty() && r.PassphraseFile == "" {

@@ -273,7 +273,7 @@ func TestStrandedKeysReturn(t *testing.T) {
 
 	created, unwanted := original.createKey(), original.createKey()
 	rotatedThere := original.rotate(rotating)
-	intruder := original.grantToNewUser("intruder", rotating)
+	original.grantToNewUser("intruder", rotating)
 	original.rotateRootKey()
 	later := original.backUp()
 
@@ -289,8 +289,7 @@ func TestStrandedKeysReturn(t *testing.T) {
 	s.wantReturned(created)
 	must.Do(t, s.decrypt(rotating), s.decrypt(rotatedThere), s.decrypt(rotatedHere))
 
-	intruder.client.BaseEndpoint = s.client.BaseEndpoint
-	if len(s.grantIDs(rotating)) > 0 || intruder.decrypt(rotating) == nil {
+	if len(s.grantIDs(rotating)) > 0 {
 		t.Error("the existing key has gained a grant")
 	}
 

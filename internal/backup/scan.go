@@ -43,11 +43,7 @@ func ListDirectory(ctx context.Context, r Restoration) (*Listing, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNotListed, err)
 	}
-	seal, err := r.sealer(ctx, installation.Dir(r.Data))
-	if err != nil {
-		return nil, err
-	}
-	opener, err := r.opener(ctx, seal)
+	opener, err := r.fileOpener(ctx)
 	if err != nil {
 		return nil, err
 	}

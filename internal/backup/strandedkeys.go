@@ -136,10 +136,10 @@ func (r *KeyReturn) withFile(
 
 	header, unknown := from.Storage.readRecord(ctx, from.File, root)
 	if unknown != nil || !header.isSound() {
-		own, err := from.unlock(ctx)
+		own, err := from.Storage.unlock(ctx, from.File, from.fileOpener)
 		switch {
 		case err == nil:
-			root = own
+			root = own.Key()
 		case unknown != nil:
 			return err
 		}
@@ -150,30 +150,6 @@ func (r *KeyReturn) withFile(
 
 	a := &archive{storage: from.Storage}
 	return a.withDatabase(ctx, from.File, root, func(file *installation.Installation) error { return read(a, file) })
-}
-
-// unlock returns the root key of a file.
-func (r Restoration) unlock(ctx context.Context) (_ *rootkey.Ring, err error) {
-	file, err := r.Storage.open(ctx, r.File)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, file.Close()) }()
-
-	seal, err := r.sealer(ctx, installation.Dir(r.Data))
-	if err != nil {
-		return nil, err
-	}
-	opener, err := r.opener(ctx, seal)
-	if err != nil {
-		return nil, err
-	}
-
-	a, err := openArchive(file, r.File, opener)
-	if err != nil {
-		return nil, err
-	}
-	return a.seals.Key(), nil
 }
 
 func (r *KeyReturn) find(ctx context.Context, file *installation.Installation) ([]sqlstore.FoundKey, error) {

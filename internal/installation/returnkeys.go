@@ -82,7 +82,7 @@ func (r LastRestore) SealReturn(root *rootkey.Ring, request *operator.KeyReturn)
 }
 
 // OpenReturn reverses SealReturn. It accepts only the newest secret of the root key, so that a
-// rotation locks out whoever has stolen an earlier one.
+// rotation locks out an attacker who has an earlier secret.
 func (i *Installation) OpenReturn(ctx context.Context, sealed []byte) (*operator.KeyReturn, error) {
 	own, err := i.LastRestore(ctx)
 	if err != nil {

@@ -32,8 +32,8 @@ func OpenBackup(c *hsmproto.BootConfig) (*OpenedBackup, error) {
 	if err != nil {
 		return nil, err
 	}
-	sealingKey, err := sealingKeyOf(masking)
-	return &OpenedBackup{machine, keys, sealingKey}, err
+	sealingKey, err := deriveKey(masking, nil, purposeRecord)
+	return &OpenedBackup{machine, keys, secret.New(sealingKey)}, err
 }
 
 // Manifest returns the backup's manifest. Its Progress is zero.

@@ -1,11 +1,7 @@
 package hsmnode
 
 import (
-	"crypto/hkdf"
-	"crypto/sha256"
-
 	"keyward/internal/base/crypto/xaes"
-	"keyward/internal/base/secret"
 	"keyward/internal/hsm/hsmproto"
 )
 
@@ -38,10 +34,4 @@ func (p Parcel) For(ticket []byte) ([]byte, error) {
 		return nil, err
 	}
 	return sealer{aead}.seal(p.Record, ticket), nil
-}
-
-// sealingKeyOf returns the key of keyring.record.
-func sealingKeyOf(masking secret.Bytes) (secret.Bytes, error) {
-	key, err := hkdf.Key(sha256.New, masking.Expose(), nil, purposeRecord, xaes.KeySize)
-	return secret.New(key), err
 }

@@ -36,9 +36,13 @@ var errUnseal = errors.New("hsmnode: sealed data does not open: damaged, or seal
 // sealer seals data for one purpose with XAES-256-GCM, which allows any number of messages with random nonces.
 type sealer struct{ aead cipher.AEAD }
 
+func deriveKey(master secret.Bytes, salt []byte, purpose string) ([]byte, error) {
+	return hkdf.Key(sha256.New, master.Expose(), salt, purpose, xaes.KeySize)
+}
+
 // newSealer derives the key for a purpose from a master key.
 func newSealer(master secret.Bytes, salt []byte, purpose string) (sealer, error) {
-	key, err := hkdf.Key(sha256.New, master.Expose(), salt, purpose, xaes.KeySize)
+	key, err := deriveKey(master, salt, purpose)
 	if err != nil {
 		return sealer{}, fmt.Errorf("hsmnode: deriving a key: %w", err)
 	}
