@@ -576,8 +576,20 @@ func TestHSMKeysReturn(t *testing.T) {
 	for _, admins := range []map[string]HSMAdmin{wrong, nil} {
 		job := naming()
 		must.Value(s.plan(job, later))(t)
+		job.Candidates = slices.Repeat(job.Candidates, keysPerCall+1)
+
+		call, attempts := job.Call, 0
+		job.Call = func(ctx context.Context, operation string, in, out any) error {
+			if in.(*operator.ReturnKeysInput).Password != nil {
+				attempts++
+			}
+			return call(ctx, operation, in, out)
+		}
 		must.Do(t, job.Run(t.Context(), admins, func(*Candidate) {}))
 
+		if attempts > 1 {
+			t.Errorf("a wrong password was tried %d times, and five lock the admin", attempts)
+		}
 		if job.Candidates[0].Outcome.Problem == "" || s.state(key) != "" {
 			t.Fatalf("with %d wrong passwords, the key is %q", len(admins), s.state(key))
 		}
