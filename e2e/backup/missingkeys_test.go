@@ -71,6 +71,36 @@ func TestDeletedKeysReturn(t *testing.T) {
 	old.Shell(dir, keyFunctions+"back_up after.kwb; keyward admin restore --check after.kwb --passphrase-file passphrase", "")
 }
 
+// TestKeysReturnWhileHSMsStart restores keys as soon as keyward is ready, which is before its HSMs are.
+func TestKeysReturnWhileHSMsStart(t *testing.T) {
+	t.Parallel()
+	keywardtest.NeedTools(t)
+	dir := t.TempDir()
+	i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--dev"}})
+	terminal := exampletest.NewTerminal(t, i, dir)
+
+	lost, deleted := exampletest.CreateKey(t, i), exampletest.CreateKey(t, i)
+	ciphertexts := [][]byte{apitest.EncryptText(t, i, lost), apitest.EncryptText(t, i, deleted)}
+	i.Shell(dir, keyFunctions+"back_up backup.kwb; delete "+*deleted, "")
+	terminal.DeleteMaterial(terminal.Describe(lost))
+
+	// With a password file, the command makes no earlier request that would wait for the HSMs.
+	password := filepath.Join(i.Data, "ExampleKeyStore", "admin-password")
+	for _, choice := range []string{
+		"--cluster " + terminal.ClusterID,
+		"--file backup.kwb --missing --key " + *deleted,
+	} {
+		i.Stop()
+		i.Up()
+		i.Shell(dir, "keyward admin restore-keys --password-file "+password+" "+choice, "")
+	}
+
+	enable(t, i, deleted)
+	for _, ciphertext := range ciphertexts {
+		apitest.CheckDecrypts(t, i, ciphertext)
+	}
+}
+
 // TestStrandedKeysReturn runs the command that a restore prints. The repair alone must not succeed.
 func TestStrandedKeysReturn(t *testing.T) {
 	t.Parallel()
