@@ -101,6 +101,28 @@ func TestKeysReturnWhileHSMsStart(t *testing.T) {
 	}
 }
 
+// TestKeyReturnsWhileHSMsAreCreated brings back a key in the first start after a restore.
+func TestKeyReturnsWhileHSMsAreCreated(t *testing.T) {
+	t.Parallel()
+	keywardtest.NeedTools(t)
+	dir := t.TempDir()
+	i := keywardtest.Start(t, keywardtest.Options{})
+
+	i.Shell(dir, keyFunctions+"back_up older.kwb", "")
+	key := exampletest.CreateKey(t, i)
+	ciphertext := apitest.EncryptText(t, i, key)
+	i.Shell(dir, keyFunctions+`back_up newer.kwb
+		keyward admin restore older.kwb --data restored --passphrase-file passphrase`, "")
+	i.Stop()
+
+	restored := keywardtest.Start(t, keywardtest.Options{Data: filepath.Join(dir, "restored")})
+	password := filepath.Join(i.Data, "ExampleKeyStore", "admin-password")
+	restored.Shell(dir, "keyward admin restore-keys --file newer.kwb --missing --password-file "+password, "")
+
+	enable(t, restored, key)
+	apitest.CheckDecrypts(t, restored, ciphertext)
+}
+
 // TestStrandedKeysReturn runs the command that a restore prints. The repair alone must not succeed.
 func TestStrandedKeysReturn(t *testing.T) {
 	t.Parallel()

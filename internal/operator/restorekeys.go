@@ -73,7 +73,7 @@ func (s *HSMService) restoreKeys(ctx context.Context, c *operation.Call, in *Res
 	}
 	ctx, cancel := context.WithTimeout(ctx, restoreTime)
 	defer cancel()
-	s.Clusters.AwaitStart(ctx, cluster)
+	cluster = s.Clusters.AwaitStart(ctx, cluster)
 	client, err := s.logInAsAdmin(ctx, cluster, *in.Username, *in.Password)
 	if err != nil {
 		return nil, err

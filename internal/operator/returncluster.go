@@ -91,7 +91,7 @@ func (r *keyReturn) compareCluster(ctx context.Context) (*returnCluster, error) 
 	}
 	r.call.AddResource("AWS::CloudHSM::Cluster", cluster.ARN())
 
-	r.Clusters.AwaitStart(ctx, cluster)
+	cluster = r.Clusters.AwaitStart(ctx, cluster)
 	lost, unreadable := r.Clusters.CompareWithFile(ctx, cluster, kmsKeys, inFile)
 	if unreadable != nil {
 		problem := fmt.Sprintf("the HSMs of %s cannot be used; run keyward doctor (%v)", cluster.ID, unreadable)

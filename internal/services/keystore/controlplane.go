@@ -22,7 +22,7 @@ type ControlPlane interface {
 	Cluster(ctx context.Context, scope arn.Scope, id string) (*cloudhsm.Cluster, error)
 	SecurityGroupIntact(ctx context.Context, c *cloudhsm.Cluster) (bool, error)
 	MissingSubnets(ctx context.Context, c *cloudhsm.Cluster) ([]string, error)
-	AwaitStart(ctx context.Context, c *cloudhsm.Cluster)
+	AwaitStart(ctx context.Context, c *cloudhsm.Cluster) *cloudhsm.Cluster
 	FailedLoginsOf(c *cloudhsm.Cluster, user string) int
 }
 

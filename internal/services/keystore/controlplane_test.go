@@ -40,7 +40,7 @@ func (o *oneCluster) SecurityGroupIntact(ctx context.Context, c *cloudhsm.Cluste
 	return o.network.ClusterGroupIntact(ctx, c.Scope, c.SecurityGroup)
 }
 
-func (o *oneCluster) AwaitStart(context.Context, *cloudhsm.Cluster) {}
+func (o *oneCluster) AwaitStart(_ context.Context, c *cloudhsm.Cluster) *cloudhsm.Cluster { return c }
 
 func (o *oneCluster) MissingSubnets(ctx context.Context, c *cloudhsm.Cluster) (missing []string, err error) {
 	for _, id := range c.SubnetMapping {
