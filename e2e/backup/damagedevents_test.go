@@ -7,8 +7,10 @@ import (
 	"database/sql"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/cloudtrail"
 	"github.com/aws/aws-sdk-go-v2/service/cloudtrail/types"
@@ -91,6 +93,18 @@ func (d *damagedTrail) checkRepaired(events int, verifyFlags, verdict, status st
 	d.expect("keyward admin backup --to night.kwb --passphrase-file passphrase " + d.flags + " 2>said && fails grep -e damage -e corrupt said")
 }
 
+// awaitNewDigestName waits until the second in the newest digest's name is over. A database that has
+// lost its list of files would otherwise choose that name again, which verify reports as a conflict.
+func (d *damagedTrail) awaitNewDigestName() {
+	d.t.Helper()
+	pattern := filepath.Join(d.Data, "trail/AWSLogs/*/CloudTrail-Digest/*/*/*/*/*.json.gz")
+	digests := must.Get(filepath.Glob(pattern))
+	newest := slices.Max(digests)
+	end := must.Get(time.Parse("20060102T150405Z.json.gz", newest[strings.LastIndex(newest, "_")+1:]))
+
+	d.Await("the newest digest's second to pass", func() bool { return time.Since(end) >= time.Second })
+}
+
 // flipSegment flips a bit of the newest segment.
 func flipSegment(t *testing.T, db *sql.DB) {
 	var data []byte
@@ -148,6 +162,7 @@ func TestDamagedEventsInSQLite(t *testing.T) {
 			d.Stop()
 			d.expect("mkdir disk && mv " + path + "* disk && ln -s $PWD/disk/keyward.db " + path)
 			d.expect("keyward admin trail repair --confirm && test -L "+path, c.report)
+			d.awaitNewDigestName()
 			d.Up()
 			d.checkRepaired(c.events, "", c.verdict, c.status)
 		})
