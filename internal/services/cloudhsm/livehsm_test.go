@@ -42,3 +42,15 @@ func TestClosingWaitsForUnseenHSMs(t *testing.T) {
 		t.Error("FollowClosing returned before it could reach the HSM")
 	}
 }
+
+func TestAwaitStartReturnsNewHSMs(t *testing.T) {
+	p := newPlane(t, cloudhsm.Quotas{})
+	earlier, err := p.service.Cluster(t.Context(), scope, p.serving())
+	p.must(err)
+	earlier.Hsms = nil
+
+	latest := p.service.AwaitStart(t.Context(), earlier)
+	if got := len(latest.ActiveHsms()); got != 1 {
+		t.Errorf("got %d active HSMs, want 1", got)
+	}
+}
