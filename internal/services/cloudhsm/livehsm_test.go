@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/services/cloudhsm"
 )
 
@@ -47,6 +48,10 @@ func TestAwaitStartReturnsNewHSMs(t *testing.T) {
 	p := newPlane(t, cloudhsm.Quotas{})
 	earlier, err := p.service.Cluster(t.Context(), scope, p.serving())
 	p.must(err)
+
+	p.must(p.fleet.set(earlier.Hsms[0].ID, func(s *hsmproto.StatusReply) {
+		s.Activated, s.Leader = true, s.IncarnationID
+	}))
 	earlier.Hsms = nil
 
 	latest := p.service.AwaitStart(t.Context(), earlier)
