@@ -3,8 +3,14 @@
 package backup
 
 import (
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
@@ -113,10 +119,35 @@ func TestKeyReturnsWhileHSMsAreCreated(t *testing.T) {
 	ciphertext := apitest.EncryptText(t, i, key)
 	i.Shell(dir, keyFunctions+`back_up newer.kwb
 		keyward admin restore older.kwb --data restored --passphrase-file passphrase`, "")
+	hsms := i.HSMs()
 	i.Stop()
 
-	restored := keywardtest.Start(t, keywardtest.Options{Data: filepath.Join(dir, "restored")})
+	// Files in place of their directories delay the HSMs until the command has sent its request.
+	data := filepath.Join(dir, "restored")
+	must.Do(t, os.MkdirAll(filepath.Join(data, "hsms"), 0o700))
+	for _, h := range hsms {
+		must.Do(t, os.WriteFile(filepath.Join(data, "hsms", h.ID), nil, 0o600))
+	}
+	unblock := sync.OnceFunc(func() {
+		for _, h := range hsms {
+			if err := os.Remove(filepath.Join(data, "hsms", h.ID)); err != nil {
+				t.Error(err)
+			}
+		}
+	})
+
+	restored := keywardtest.Start(t, keywardtest.Options{Data: data})
+	forward := httputil.NewSingleHostReverseProxy(must.Get(url.Parse(restored.Endpoint)))
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("X-Amz-Target") == "Keyward.ReturnKeys" {
+			unblock()
+		}
+		forward.ServeHTTP(w, r)
+	}))
+	defer proxy.Close()
+
 	password := filepath.Join(i.Data, "ExampleKeyStore", "admin-password")
+	restored.Shell(dir, "sed -i 's|"+restored.Endpoint+"|"+proxy.URL+"|' restored/env", "")
 	restored.Shell(dir, "keyward admin restore-keys --file newer.kwb --missing --password-file "+password, "")
 
 	enable(t, restored, key)
