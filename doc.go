@@ -1,6 +1,6 @@
-// Package keyward contains tests of the source tree and the documentation. The program, a self-hosted key management service
-// that is compatible with AWS KMS, is in cmd/keyward. Its PKCS #11 library, the only C code, is in cmd/libkeyward-pkcs11.
-// cmd/keyward-device loads the libraries of hardware devices.
+// Package keyward is a self-hosted key management service that is compatible with AWS KMS and CloudHSM. The program is in
+// cmd/keyward. Its PKCS #11 library, the only C code, is in cmd/libkeyward-pkcs11. cmd/keyward-device loads the libraries of
+// hardware devices.
 //
 // Each directory in internal/ is about one thing, and imports only directories below it in this list. Imports between the subdirectories of
 // one directory have one direction, too:
@@ -25,7 +25,7 @@
 //	hsm           a software HSM: its state, its process, its protocol, and the client
 //	api           the steps of every call: HTTP, signature, validation, policies, event
 //	base          ARNs, errors, secrets, the clock, settings, files that survive a crash; cryptographic primitives in base/crypto
-//	keywardtest   runs installations for tests
+//	keywardtest   runs installations for tests; tests of the whole source tree in keywardtest/sourcetree
 //
 // Package command only assembles the tree of commands. Its groups (servers, hosts, backups, seals, trail, access, doctor, hsms, xks, drill,
 // clock and load) do not import one another. They share cli, target, which finds the installation, and a few libraries.

@@ -1,4 +1,4 @@
-package keyward
+package sourcetree
 
 import (
 	"os"

@@ -1,4 +1,4 @@
-package keyward
+package sourcetree
 
 import (
 	"go/ast"
@@ -38,7 +38,7 @@ func TestScriptChecksCanFail(t *testing.T) {
 
 	forTests := regexp.MustCompile(`_test\.go$|test/`)
 	walk(t, ".go", func(path string) {
-		if forTests.MatchString(path) && path != "scripts_test.go" {
+		if forTests.MatchString(path) && filepath.Base(path) != "shellchecks_test.go" {
 			check(path, weakChecksInGo)
 		}
 	})
