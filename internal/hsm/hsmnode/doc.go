@@ -13,7 +13,7 @@
 //   - peer.go: requests between HSMs; member.go: membership of the group;
 //   - port.go: limits of a port's connections; serve.go: a connection and its calls;
 //   - client.go, login.go, user.go, key.go, crypto.go, wrapping.go, replicate.go: requests of clients;
-//   - hasher.go: password hashes; iterations.go, quickhashes.go: their cost in releases and in tests;
+//   - hasher.go: password hashes;
 //   - session.go: sessions of lost connections;
 //   - manage.go: requests of the control plane; manifest.go: lists of keys for it; readonly.go: a closed installation;
 //   - backup.go, restore.go: backups of the cluster; openbackup.go: an HSM in memory, to check a backup;

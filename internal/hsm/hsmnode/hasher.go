@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"runtime"
 	"sync"
-	"testing"
 	"time"
 
 	"keyward/internal/base/crypto/stretch"
@@ -21,16 +20,15 @@ const (
 	hashSize      = 64 // bytes
 	hashSaltSize  = 16 // bytes
 	hashWait      = 20 * time.Second
-
-	quickIterations = 1000 // in tests; see hashIterations
 )
 
-// UseQuickHashes makes new password hashes cheap in a test binary, and must be called before Main. In any other program it does nothing.
-func UseQuickHashes() {
-	if testing.Testing() {
-		hashIterations = quickIterations
-	}
-}
+// hashIterations is OWASP's recommendation for PBKDF2 with SHA-512, which takes about 0.2 s. Each hash stores its own
+// number.
+var hashIterations = 210_000
+
+// UseQuickHashes makes new password hashes cheap, for tests that make thousands of them. It must be
+// called before Main. Releases do not contain this function.
+func UseQuickHashes() { hashIterations = 1_000 }
 
 // hasher computes password hashes, at most one per CPU at a time. Logins need no authentication, so they must not
 // take all CPUs from authenticated clients.
