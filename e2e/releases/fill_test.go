@@ -128,6 +128,7 @@ func (f *filler) fill() {
 		f.otherAccount()
 	}
 	if *kind == "sqlite" || *kind == "postgres" {
+		f.returnedMaterial()
 		f.storeKeys()
 		f.hsmUsers()
 		f.deletedCluster()
@@ -201,6 +202,22 @@ func (f *filler) imported() {
 	f.use("deleted material", "", deleted)
 	f.call("", "DeleteImportedKeyMaterial", members{"KeyId": deleted})
 	f.refuse("deleted material", "KMSInvalidStateException")
+}
+
+// returnedMaterial deletes imported key material, and brings it back from a backup.
+func (f *filler) returnedMaterial() {
+	aes, _ := keyspec.Of(types.KeySpecSymmetricDefault)
+	key := f.create("returned material", members{"Origin": types.OriginTypeExternal})
+	f.importInto(key, aes, nil)
+	f.use("returned material", "", key)
+
+	dir := f.t.TempDir()
+	f.i.Shell(dir, `umask 077; openssl rand -hex 16 >passphrase
+		keyward admin backup --to backup.kwb --passphrase-file passphrase`, "")
+	f.call("", "DeleteImportedKeyMaterial", members{"KeyId": key})
+
+	f.i.Shell(dir, "keyward admin restore-keys --file backup.kwb --missing --key "+key, "")
+	f.call("", "EnableKey", members{"KeyId": key})
 }
 
 // importInto imports new material.

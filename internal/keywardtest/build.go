@@ -34,7 +34,7 @@ func CompatibleBinary(t testing.TB) string { return build(t, false, quickHashes(
 func ReleasedBinary(t testing.TB) string { return build(t, false, "") }
 
 // LastRelease is the commit of the newest release.
-const LastRelease = "0878c14d"
+const LastRelease = "6b340559"
 
 // BinaryOfCommit builds the keyward of an earlier commit. With -trimpath, Go's cache serves although the sources are in a new directory.
 func BinaryOfCommit(t testing.TB, commit string) string {
