@@ -3,14 +3,16 @@
 SHELL = bash
 .SHELLFLAGS = -o pipefail -c
 
-# As in .ci/run, so that both share Go's cache, in all clones.
-export GOFLAGS += -trimpath
+# Go compiles every package again for each setting of cgo and -trimpath. Most targets therefore keep your settings, and reuse what
+# `go build` and `go test` have compiled. These ones use a release's settings, like .ci/run and .ci/gate.
+build exhaustive bench: export GOFLAGS += -trimpath
+build exhaustive bench: export CGO_ENABLED = 0
 
 .PHONY: build library help static test check race site suite long-tests exhaustive lint newest-sdk replacements bench faults ci release
 .PHONY: console-vendor console-check console-bench console-screenshots dist/faults.test mutations
 
 build: ## one static binary, dist/keyward; keyward-device; and on Linux with a C compiler the PKCS #11 library
-	CGO_ENABLED=0 go build -o dist/ ./cmd/keyward ./cmd/keyward-device
+	go build -o dist/ ./cmd/keyward ./cmd/keyward-device
 	@if [[ $$(uname) == Linux ]] && $(CC) -E -D_GNU_SOURCE -include spawn.h - </dev/null 2>/dev/null | grep addclosefrom_np >/dev/null; then $(MAKE) --no-print-directory library; \
 	else echo 'Left out libkeyward-pkcs11.so, which needs Linux, glibc 2.34 and a C compiler. p11-kit can replace it: docs/hsms/pkcs11.md'; fi
 
@@ -56,15 +58,12 @@ mutations: ## check that tests detect the broken rules in .ci/mutations; ONLY se
 	.ci/gate mutations $(ONLY)
 
 exhaustive: export PATH := $(CURDIR)/dist/conda/bin:$(PATH):/usr/sbin
-exhaustive: export CGO_ENABLED = 0
 exhaustive: ## all cases of the tests of which the suites run a sample; before a release
 	.ci/install
 	.ci/gate list >/dev/null
 	go test -json -tags long ./e2e/doctor -count=1 -timeout 60m -run 'TestPairs|TestFixWithoutShell' -args -all-pairs -all-fixes | dist/gate report
 	go test -json -tags long ./e2e/machines -count=1 -timeout 60m -parallel 4 -args -full | dist/gate report
 
-# Without cgo, like the program, so that Go compiles the packages once for all.
-lint: export CGO_ENABLED = 0
 lint: dist/staticcheck ## gofmt, vet and staticcheck, in all modules, and GCC's analyzer
 	gcc $(LIBRARY) -fanalyzer -o /dev/null
 	unformatted=$$(gofmt -l cmd conformance e2e examples/go internal third_party tools *.go) && ! grep . <<<"$$unformatted"

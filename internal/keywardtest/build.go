@@ -50,7 +50,7 @@ func BinaryOfCommit(t testing.TB, commit string) string {
 			return fmt.Errorf("reading the commit %s, which a shallow clone lacks (git fetch --unshallow): %w\n%s", commit, err, out)
 		}
 
-		return compile(source, "./cmd/keyward", path, "-trimpath", "-tags", tag)
+		return compile(source, "./cmd/keyward", path, static, "-trimpath", "-tags", tag)
 	}))
 	return path
 }
@@ -61,7 +61,11 @@ func BinaryOfCommit(t testing.TB, commit string) string {
 func BinaryForContainer(t testing.TB) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "keyward")
-	must.Do(t, compileOnce(ModuleRoot(t), "./cmd/keyward", path, "-tags", "quickhashes,quickpassphrases"))
+	root := ModuleRoot(t)
+
+	must.Do(t, buildOnce("for a container", path, func(path string) error {
+		return compile(root, "./cmd/keyward", path, static, "-tags", "quickhashes,quickpassphrases")
+	}))
 	return path
 }
 
@@ -119,8 +123,25 @@ func build(t testing.TB, race bool, tag string) string {
 // compileOnce is compile with a shared result. Go needs most of a second to find out that the sources have not changed.
 func compileOnce(root, program, path string, flags ...string) error {
 	return buildOnce(fmt.Sprint(program, flags), path, func(path string) error {
-		return compile(root, program, path, flags...)
+		return compile(root, program, path, cgoSetting(flags), flags...)
 	})
+}
+
+// static builds a program without C code, as it is released.
+var static = []string{"CGO_ENABLED=0"}
+
+// cgoSetting returns the variables with which to build a program. After a plain `go test` there are
+// none, because Go would compile every package again for another setting. The runner of the long
+// tests shares programs between packages with different settings, so it gets those of a release.
+func cgoSetting(flags []string) []string {
+	switch {
+	case slices.Contains(flags, "-race"):
+		return []string{"CGO_ENABLED=1"}
+	case os.Getenv("KEYWARD_PROGRAMS") != "":
+		return static
+	default:
+		return nil
+	}
 }
 
 // buildOnce puts the file or directory that create writes at path. If KEYWARD_PROGRAMS names a directory, test
@@ -155,14 +176,11 @@ func buildOnce(name, path string, create func(path string) error) (err error) {
 }
 
 // compile builds a program of the module in root. `go run` keeps linked programs in Go's cache, and `go build` links them again for each
-// test process, which takes seconds of processor time. Like the released program, it has no C code, unless the race detector needs some.
-func compile(root, program, path string, flags ...string) error {
+// test process, which takes seconds of processor time.
+func compile(root, program, path string, env []string, flags ...string) error {
 	run := exec.Command("go", slices.Concat([]string{"run", "-exec", "cp"}, flags, []string{program, path})...)
 	run.Dir = root
-	run.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if slices.Contains(flags, "-race") {
-		run.Env = append(run.Env, "CGO_ENABLED=1")
-	}
+	run.Env = append(os.Environ(), env...)
 	if out, err := run.CombinedOutput(); err != nil {
 		return fmt.Errorf("building %s: %w\n%s", program, err, out)
 	}
