@@ -136,10 +136,7 @@ func (k *DeletedKey) recovery() []Step {
 			"Backup files were not checked: " + strings.TrimSuffix(k.Files.Missing.Why, ".") + "."
 	}
 
-	return []Step{{
-		Purpose: text + " Search for remaining copies of the key.",
-		Command: terminal.Command("keyward", "admin", "locate-key", k.ARN),
-	}, {
+	return []Step{sealStep(text+" Search for remaining copies of the key.", "locate-key", k.ARN), {
 		Purpose: "Bring the key back from a backup file that contains it. Replace FILE with that file's path.",
 		Cost:    "The key returns disabled, with its former policy and grants. Other keys are not affected.",
 		Command: terminal.Command(ReturnKeysCommand("FILE", "--key", k.ARN)...),

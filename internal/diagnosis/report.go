@@ -191,6 +191,8 @@ type Step struct {
 	// Cost says what the reader must know before: what the step costs, and which password Command asks for.
 	Cost    string `json:"cost,omitempty"`
 	Deletes bool   `json:"deletes,omitempty"`
+	// NeedsSeal is set if Command must run on a keyward host, with a seal of the root key.
+	NeedsSeal bool `json:"needsSeal,omitempty"`
 	// PasswordFile is where keyward stored the HSM administrator's password. Only steps that restore keys set it.
 	PasswordFile string `json:"passwordFile,omitempty"`
 	// Interrupts is set if the step ends the use of keys that work, until the store is connected again.

@@ -36,6 +36,7 @@ type CheckInstallationInput struct {
 type CheckInstallationOutput struct {
 	Checks     []diagnosis.Check
 	TriedSeals []string // that have just unlocked the root key, such as "1 (key file)"
+	OwnerFlags []string // with which a command on the server's host opens the installation
 }
 
 // UnmarshalJSON ignores the case of names. The API has the names of the fields, and diagnosis.Check has tags for the doctor's JSON.
@@ -65,7 +66,7 @@ func (s *DoctorService) checkInstallation(ctx context.Context, c *operation.Call
 		production.CallerKey = c.Caller.AccessKeyID
 		further = diagnosis.ExamineProduction(facts, production)
 	}
-	out := &CheckInstallationOutput{Checks: append(checks, further...)}
+	out := &CheckInstallationOutput{Checks: append(checks, further...), OwnerFlags: facts.OwnerFlags()}
 	for _, seal := range facts.TriedSeals() {
 		out.TriedSeals = append(out.TriedSeals, seal.Name)
 	}

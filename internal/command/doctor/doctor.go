@@ -41,6 +41,8 @@ type Command struct {
 	fixed   bool // --fix has run
 	host    target.Examiner
 
+	ownerFlags []string // see operator.CheckInstallationOutput
+
 	promptedStore string // the ID of the key store whose admin password the operator has typed
 }
 
@@ -198,7 +200,7 @@ func (c *Command) examine(ctx context.Context, account aws.Config, hsms *hsmadmi
 		found.Region = account.Region
 		return found.WithError(err), err
 	}
-	checks, warnings := examineInstallation(ctx, account, c.Production)
+	checks, warnings := c.examineInstallation(ctx, account)
 	found.Installation = append(found.Installation, c.host.Examine(ctx, account, checks, c.Production)...)
 	found.Warnings = append(found.Warnings, c.host.WithPublicURL(warnings)...)
 	if len(checks) == 0 && account.BaseEndpoint != nil {
@@ -212,8 +214,13 @@ func (c *Command) examine(ctx context.Context, account aws.Config, hsms *hsmadmi
 		found.Unchecked = append(found.Unchecked, diagnosis.Skipped(diagnosis.LinkCalls,
 			"other keys, clusters and Regions", "omit --key and --key-store"))
 	}
+	found.CompleteSealCommands(c.sealCommand)
 	found.Status = found.OverallStatus()
 	return found, nil
+}
+
+func (c *Command) sealCommand(command string) string {
+	return c.host.SealCommand(command, c.ownerFlags)
 }
 
 func (c *Command) diagnose(ctx context.Context, account aws.Config, hsms *hsmadmin.HSMs, about gather.Subject) (diagnosis.Report, error) {

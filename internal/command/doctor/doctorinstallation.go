@@ -32,9 +32,9 @@ const (
 
 // examineInstallation returns the checks and the other dangers of an installation of keyward. AWS has neither, earlier releases have no checks,
 // and users may lack the permissions.
-func examineInstallation(ctx context.Context, account aws.Config, production bool) (checks []diagnosis.Check, warnings []string) {
-	checks, warnings = askInstallation(ctx, account, production)
-	if production && !slices.ContainsFunc(checks, func(c diagnosis.Check) bool { return c.Name == diagnosis.CheckByHand }) {
+func (c *Command) examineInstallation(ctx context.Context, account aws.Config) (checks []diagnosis.Check, warnings []string) {
+	checks, warnings = c.askInstallation(ctx, account)
+	if c.Production && !slices.ContainsFunc(checks, func(c diagnosis.Check) bool { return c.Name == diagnosis.CheckByHand }) {
 		checks = append(checks, diagnosis.Check{
 			Name: diagnosis.CheckMode, State: diagnosis.StateUnknown,
 			Text: "--production requires a keyward server of this version, " +
@@ -44,7 +44,7 @@ func examineInstallation(ctx context.Context, account aws.Config, production boo
 	return checks, warnings
 }
 
-func askInstallation(ctx context.Context, account aws.Config, production bool) (checks []diagnosis.Check, warnings []string) {
+func (c *Command) askInstallation(ctx context.Context, account aws.Config) (checks []diagnosis.Check, warnings []string) {
 	if account.BaseEndpoint == nil {
 		return nil, nil
 	}
@@ -55,7 +55,8 @@ func askInstallation(ctx context.Context, account aws.Config, production bool) (
 	}
 	var checked operator.CheckInstallationOutput
 	var listed operator.ListWarningsOutput
-	err := call(checksTimeout, "CheckInstallation", &operator.CheckInstallationInput{Production: &production}, &checked)
+	err := call(checksTimeout, "CheckInstallation", &operator.CheckInstallationInput{Production: &c.Production}, &checked)
+	c.ownerFlags = checked.OwnerFlags
 	unlisted := call(warningsTimeout, "ListWarnings", &operator.ListWarningsInput{OmitChecks: new(err == nil)}, &listed)
 	mayBeKeyward := unlisted == nil || errors.Is(err, context.DeadlineExceeded) || gather.Throttled(err)
 	if err != nil && !target.IsUnavailable(err) && mayBeKeyward {

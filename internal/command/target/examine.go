@@ -80,6 +80,14 @@ func (t *serviceTarget) RepairHint() string {
 	return "run keyward doctor --fix, or load your credentials before you paste the commands"
 }
 
+// SealCommand implements Examiner. In a root shell, commands find the service and its seal.
+func (t *serviceTarget) SealCommand(command string, _ []string) string { return command }
+
+// SealCommand implements Examiner.
+func (p *podTarget) SealCommand(command string, _ []string) string {
+	return p.PodFacts.SealCommand(command)
+}
+
 // UnfinishedUpgrade implements Examiner.
 func (t *serviceTarget) UnfinishedUpgrade() string {
 	if !t.UpgradePending() {

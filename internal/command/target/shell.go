@@ -13,6 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/config"
 
 	"keyward/internal/api/loginsession"
+	"keyward/internal/base/terminal"
 	"keyward/internal/base/usertext"
 	"keyward/internal/command/cli"
 	"keyward/internal/diagnosis"
@@ -39,6 +40,10 @@ func (shellTarget) UnfinishedUpgrade() string                { return "" }
 
 func (shellTarget) Examine(_ context.Context, _ aws.Config, checks []diagnosis.Check, _ bool) []diagnosis.Check {
 	return checks
+}
+
+func (shellTarget) SealCommand(command string, flags []string) string {
+	return strings.TrimSpace(command + " " + terminal.Command(flags...))
 }
 
 // findHealth uses the endpoint of --data, of AWS_ENDPOINT_URL or of the default folder, in this order.

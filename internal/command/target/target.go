@@ -62,6 +62,8 @@ type Examiner interface {
 	Examine(ctx context.Context, account aws.Config, checks []diagnosis.Check, production bool) []diagnosis.Check
 	// WithPublicURL keeps an internal address out of the commands that warnings suggest.
 	WithPublicURL(warnings []string) []string
+	// SealCommand completes a command that needs the seal. flags are those for the server's host.
+	SealCommand(command string, flags []string) string
 	// RepairHint says how to run the repairs, or is "" if the shell's credentials can be used.
 	RepairHint() string
 	// UnfinishedUpgrade returns advice about an upgrade that waits for a repair, or "".
