@@ -88,7 +88,7 @@ func (c *BackupCommand) Run(ctx context.Context, env target.Env) error {
 	if c.Continuous {
 		return c.runContinuously(ctx, env)
 	}
-	i, err := connectToOrigin(ctx, env, c.InstallationFlags, c.Database)
+	i, err := c.ConnectToOrigin(ctx, env, c.Database)
 	if errors.Is(err, fs.ErrNotExist) && !given.IsNamed(env) && env.Target.KeepsFiles() {
 		return cli.Hinted(fmt.Errorf("no installation found in %s", c.Data), "specify the data directory with --data DIR, "+
 			"or a multi-node installation's database with --database URL")
@@ -132,7 +132,7 @@ func (c *BackupCommand) Run(ctx context.Context, env target.Env) error {
 	case errors.Is(err, backup.ErrRunsElsewhere):
 		return cli.Hinted(err, "specify the running installation's data directory with --data DIR")
 	case errors.Is(err, backup.ErrOtherDatabase):
-		return cli.Hinted(err, callNode)
+		return cli.Hinted(err, target.CallNodeHint)
 	case errors.Is(err, postgres.ErrOtherRelease):
 		return cli.Hinted(err, "rerun the command with the same keyward version as the server; this binary is "+cli.Release)
 	case errors.Is(err, backup.ErrNoRoom):
@@ -163,16 +163,6 @@ func (c *BackupCommand) installation(env target.Env) installation.Config {
 		Data: c.Data, Database: c.Database, SealConfig: c.SealConfig(), User: env.Target.Config().User,
 		Log: slog.New(slog.DiscardHandler), Progress: cli.CommandProgress(env.Stderr).Begin,
 	}
-}
-
-// connectToOrigin is connect, but never takes a data directory's server for a node.
-func connectToOrigin(ctx context.Context, env target.Env, flags target.InstallationFlags, database string) (*target.Connection, error) {
-	i, err := flags.Connect(ctx, env)
-	notOfShell := err == nil && i.Shell == nil
-	if database != "" && env.Target.KeepsFiles() && (errors.Is(err, fs.ErrNotExist) || notOfShell) {
-		return nil, cli.Hinted(errors.New("no keyward node endpoint is configured in this shell"), callNode)
-	}
-	return i, err
 }
 
 func (c *BackupCommand) request(env target.Env, i *target.Connection, accessKeyID string) backup.Request {
@@ -250,11 +240,7 @@ func (c *BackupCommand) call(ctx context.Context, env target.Env, i *target.Conn
 	return err
 }
 
-const (
-	// callNode follows errors about the installation that a backup of a database calls.
-	callNode  = "set the endpoint to a node that uses this database: export AWS_ENDPOINT_URL=https://…"
-	otherDisk = "free up disk space, or set TMPDIR to a directory on another disk"
-)
+const otherDisk = "free up disk space, or set TMPDIR to a directory on another disk"
 
 // reopen returns the command that reopens the installation.
 func (c *BackupCommand) reopen() string {

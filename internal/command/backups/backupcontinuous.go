@@ -46,7 +46,7 @@ func (c *continuousBackup) quietInstallation() installation.Config {
 // nextRequest starts afresh for each backup, because the endpoint, the passphrase and the bucket's
 // credentials may have changed. Only the session is reused.
 func (c *continuousBackup) nextRequest(ctx context.Context) (backup.Request, error) {
-	i, err := connectToOrigin(ctx, c.env, c.InstallationFlags, c.Database)
+	i, err := c.ConnectToOrigin(ctx, c.env, c.Database)
 	if err != nil {
 		return backup.Request{}, err
 	}

@@ -13,7 +13,6 @@ import (
 	"keyward/internal/command/cli"
 	"keyward/internal/command/hsmadmin"
 	"keyward/internal/command/target"
-	"keyward/internal/installation"
 	"keyward/internal/operator"
 )
 
@@ -34,9 +33,12 @@ func (c *RestoreKeys) returnMissing(ctx context.Context, env target.Env) error {
 		return c.Explain(env, "restoring keys", err)
 	}
 
-	i, err := c.connectAsWriter(ctx, env, config, job)
+	i, err := c.ConnectWithSeal(ctx, env, config)
 	if err != nil {
 		return err
+	}
+	job.Call = func(ctx context.Context, operation string, in, out any) error {
+		return i.Perform(ctx, "restoring keys", operation, in, out)
 	}
 
 	isDirectory := backup.IsDirectory(c.File) // then the choice of a file is announced
@@ -60,41 +62,11 @@ func (c *RestoreKeys) returnMissing(ctx context.Context, env target.Env) error {
 	}
 
 	if !c.DryRun {
-		if err := c.carryOut(ctx, env, i, logins, &report); err != nil {
+		if err := c.carryOut(ctx, env, i.Connection, logins, &report); err != nil {
 			return err
 		}
 	}
 	return report.conclude()
-}
-
-// connectAsWriter sets job.Call. The seal replaces credentials that the operator has not chosen.
-func (c *RestoreKeys) connectAsWriter(
-	ctx context.Context, env target.Env, config installation.Config, job *backup.KeyReturn,
-) (*target.Connection, error) {
-	flags := c.InstallationFlags
-	if c.Database == "" {
-		flags.Data = c.Dir(env) // the directory and the endpoint must belong to the same installation
-	}
-
-	i, err := connectToOrigin(ctx, env, flags, c.Database)
-	if err != nil {
-		return nil, err
-	}
-
-	job.Call = func(ctx context.Context, operation string, in, out any) error {
-		const doing = "restoring keys"
-
-		err := i.NoKey
-		if err == nil {
-			err = i.Perform(ctx, doing, operation, in, out)
-		}
-		if (i.NoKey != nil || errors.Is(err, target.ErrUnknownKey)) && env.Target.MayUseSeal(i) {
-			i.SignWith(target.OwnerCredentials(config))
-			err = i.Perform(ctx, doing, operation, in, out)
-		}
-		return err
-	}
-	return i, nil
 }
 
 func (c *RestoreKeys) readBackup(ctx context.Context, env target.Env, job *backup.KeyReturn) error {
