@@ -17,55 +17,71 @@ import (
 	"keyward/internal/services/cloudhsm/fleet"
 	"keyward/internal/services/keystore"
 	"keyward/internal/services/kms/keys"
+	"keyward/internal/services/kms/material"
 	"keyward/internal/storage/sqlstore"
 )
 
 // Candidate is a key in a backup that the installation may lack.
 type Candidate struct {
 	operator.SavedKey // with all grants
+	// Source has its record, and all key material that is not in Donations.
+	Source    *Source
+	Donations []Donation
 	// Unverified is set if its records failed their integrity check.
 	Unverified bool
 	// Outcome is the plan after KeyReturn.Plan, and the result after KeyReturn.Run.
 	Outcome operator.ReturnedKey
+
+	corrupted []string // IDs of key material
+	isPartial bool     // the file was written while the key's grants were returning
+}
+
+// RevokedGrants returns the IDs of the returning grants that were revoked after the backup.
+func (c *Candidate) RevokedGrants() (ids []string) {
+	revoked := slices.Sorted(slices.Values(c.Outcome.Later.RevokedGrants))
+
+	for _, g := range c.Grants {
+		if _, found := slices.BinarySearch(revoked, g.ID); found {
+			ids = append(ids, g.ID)
+		}
+	}
+	return ids
+}
+
+func (c *Candidate) lacksBackingKey() bool {
+	return c.Key.InCluster() && c.Outcome.Problem == "" && c.Parcel == nil
 }
 
 // Problems of a key's records in a backup.
 const (
 	unreadableInFile = "its record in the backup is corrupted; try another backup"
 	unprovedInFile   = "its records in the backup cannot be verified; add --passphrase-file if the backup " +
-		"has an earlier root key, try another backup, or accept the key with --key and --default-policy"
+		"has an earlier root key, or try another backup"
 )
 
-// readCandidates returns the keys in the order in which they must return: by key store, because a
-// call serves only one, and with each primary key before its replicas.
+// readCandidates returns keys without their key material in HSMs.
 func (r *KeyReturn) readCandidates(
-	ctx context.Context, file *installation.Installation, found []sqlstore.FoundKey,
+	ctx context.Context, source *Source, file *installation.Installation, found []sqlstore.FoundKey,
 ) ([]*Candidate, error) {
+	partial, err := file.DB.KeysAwaitingGrants(ctx)
+	if fault.UnlessNoProof(err) != nil {
+		return nil, err
+	}
+
 	all := make([]*Candidate, len(found))
-	byStore := make(map[string][]*Candidate)
-
 	for n, k := range found {
-		c, err := r.readCandidate(ctx, file, k)
-		if err != nil {
+		if all[n], err = r.readCandidate(ctx, file, k); err != nil {
 			return nil, err
 		}
 
-		all[n] = c
-		if k.InCluster() && c.Outcome.Problem == "" {
-			byStore[k.StoreID] = append(byStore[k.StoreID], c)
-		}
+		all[n].Source = source
+		all[n].isPartial = slices.Contains(partial, k.ARN())
 	}
-
-	for _, candidates := range byStore {
-		if err := addBackingKeys(ctx, file, candidates); err != nil {
-			return nil, err
-		}
-	}
-
-	slices.SortFunc(all, func(a, b *Candidate) int { return compareForReturn(a.Key, b.Key) })
 	return all, nil
 }
 
+// compareForReturn is the order in which keys must return: by key store, because a call serves only
+// one, and with each primary key before its replicas.
 func compareForReturn(a, b *keys.Key) int {
 	rank := func(k *keys.Key) int {
 		if k.Primary() {
@@ -89,6 +105,10 @@ func (r *KeyReturn) readCandidate(ctx context.Context, file *installation.Instal
 	if !k.Readable {
 		c.Outcome.Problem = unreadableInFile
 		return c, nil
+	}
+
+	for _, m := range material.NewDefaultStore(file.Root).Damaged(k.Key) {
+		c.corrupted = append(c.corrupted, m.ID)
 	}
 
 	// The installation may not have the secret of a later rotation.
@@ -152,8 +172,24 @@ func (c *Candidate) readRecords(ctx context.Context, file *installation.Installa
 	return err
 }
 
-// addBackingKeys gives the keys of one key store their key material, as far as the file has it.
+// addBackingKeys gives the keys in clusters their key material, as far as the file has it.
 func addBackingKeys(ctx context.Context, file *installation.Installation, candidates []*Candidate) error {
+	byStore := make(map[string][]*Candidate)
+	for _, c := range candidates {
+		if c.lacksBackingKey() {
+			byStore[c.Key.StoreID] = append(byStore[c.Key.StoreID], c)
+		}
+	}
+
+	for _, candidates := range byStore {
+		if err := addBackingKeysOfStore(ctx, file, candidates); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func addBackingKeysOfStore(ctx context.Context, file *installation.Installation, candidates []*Candidate) error {
 	ctx = sqlstore.WithoutChecks(ctx) // cluster backups authenticate themselves
 
 	cluster, err := clusterInFile(ctx, file, candidates[0].Key)

@@ -5,9 +5,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"slices"
+	"time"
 
 	"keyward/internal/base/secret"
 	"keyward/internal/operator"
+	"keyward/internal/services/cloudtrail"
 )
 
 // Limits of one call. The API accepts 1 MiB, of which Base64 takes a quarter.
@@ -40,13 +43,42 @@ func (r *KeyReturn) Plan(ctx context.Context) (map[string]operator.HsmLogin, err
 		if out.HsmLogin != nil {
 			logins[batch[0].Key.StoreID] = *out.HsmLogin
 		}
+
+		r.AuditLogSince = time.Now().Add(-cloudtrail.Retention)
+		if out.AuditLogSince != nil {
+			r.AuditLogSince = *out.AuditLogSince
+		}
+	}
+
+	if len(r.Names) == 0 && r.NeedsKeys == nil && slices.ContainsFunc(r.Candidates, r.mayUndoErasure) {
+		r.NeedsKeys = fmt.Errorf("%w, because the audit log shows only the deletions since %s",
+			ErrNeedsKeys, r.AuditLogSince.UTC().Format(minuteLayout))
 	}
 	return logins, nil
+}
+
+// mayUndoErasure reports whether the installation could have deleted what c adds before its audit
+// log begins. It cannot have done so before the restore, nor before it wrote the file itself.
+func (r *KeyReturn) mayUndoErasure(c *Candidate) bool {
+	earliest := r.restore.At
+	if c.Source.isOwn && c.Source.ownClock.After(earliest) {
+		earliest = c.Source.ownClock
+	}
+	return c.Outcome.Changes() && earliest.Before(r.AuditLogSince)
+}
+
+// PredatesAuditLog reports whether a key may have been changed since its backup without a trace.
+func (r *KeyReturn) PredatesAuditLog(c *Candidate) bool {
+	return c.Source.ownClock.Before(r.AuditLogSince)
 }
 
 // Run carries out the plan, and tests the key material. admins are by key store. It calls report
 // once for each candidate, unless it fails.
 func (r *KeyReturn) Run(ctx context.Context, admins map[string]HSMAdmin, report func(*Candidate)) error {
+	if r.NeedsKeys != nil {
+		return r.NeedsKeys
+	}
+
 	needsCall := func(c *Candidate) bool {
 		return c.Outcome.Changes() || c.Outcome.State != "" && c.Outcome.Problem == ""
 	}
@@ -93,7 +125,7 @@ func (r *KeyReturn) send(ctx context.Context, batch []*Candidate, in operator.Re
 		saved[n] = c.part(0)
 	}
 
-	out, err := r.call(ctx, in, saved...)
+	out, err := r.call(ctx, in, batch[0].Source, false, saved...)
 	if err != nil {
 		return out, err
 	}
@@ -109,7 +141,7 @@ func (r *KeyReturn) sendGrants(ctx context.Context, c *Candidate) error {
 		part := c.part(sent)
 		sent += len(part.Grants)
 
-		out, err := r.call(ctx, operator.ReturnKeysInput{}, part)
+		out, err := r.call(ctx, operator.ReturnKeysInput{}, c.Source, true, part)
 		if err != nil {
 			return err
 		}
@@ -125,9 +157,11 @@ func (r *KeyReturn) sendGrants(ctx context.Context, c *Candidate) error {
 }
 
 func (r *KeyReturn) call(
-	ctx context.Context, in operator.ReturnKeysInput, saved ...operator.SavedKey,
+	ctx context.Context, in operator.ReturnKeysInput, from *Source, continued bool, saved ...operator.SavedKey,
 ) (out operator.ReturnKeysOutput, err error) {
-	request := operator.KeyReturn{File: r.file, DefaultPolicy: r.DefaultPolicy, Cutoff: r.cutoff, Keys: saved}
+	request := operator.KeyReturn{
+		File: from.Path, DefaultPolicy: r.DefaultPolicy, Cutoff: r.cutoff(from), Keys: saved, Continued: continued,
+	}
 	if in.Request, err = r.restore.SealReturn(r.root, &request); err != nil {
 		return out, err
 	}
@@ -164,7 +198,7 @@ func batches(candidates []*Candidate, selected func(*Candidate) bool) (all [][]*
 		last := len(all) - 1
 		fits := last >= 0 && len(all[last]) < keysPerCall && total+size <= bytesPerCall
 
-		if fits && all[last][0].Key.StoreID == c.Key.StoreID {
+		if fits && all[last][0].Key.StoreID == c.Key.StoreID && all[last][0].Source == c.Source {
 			all[last] = append(all[last], c)
 			total += size
 		} else {

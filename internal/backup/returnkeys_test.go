@@ -113,7 +113,11 @@ func (s *site) plan(job *KeyReturn, file string) (logins map[string]operator.Hsm
 	if err := job.Open(ctx, s.config); err != nil {
 		return nil, err
 	}
-	if err := job.Read(ctx, job.Source(file, nil)); err != nil {
+	read := job.Read
+	if IsDirectory(file) {
+		read = job.Search
+	}
+	if err := read(ctx, job.Source(file, nil)); err != nil {
 		return nil, err
 	}
 	return job.Plan(ctx)
@@ -312,8 +316,9 @@ func TestRestoreByEarlierReleaseHasNoDate(t *testing.T) {
 	i := must.Value(installation.Open(t.Context(), s.config, installation.Options{Mode: installation.Change}))(t)
 	must.Do(t, i.DB.PutSetting(t.Context(), installation.RestoreSetting, []byte("another")), i.Close())
 
-	if err := naming().Open(t.Context(), s.config); !errors.Is(err, ErrNeedsKeys) {
-		t.Errorf("got %v, want %v", err, ErrNeedsKeys)
+	job := naming()
+	if must.Do(t, job.Open(t.Context(), s.config)); !errors.Is(job.NeedsKeys, ErrNeedsKeys) {
+		t.Errorf("got %v, want %v", job.NeedsKeys, ErrNeedsKeys)
 	}
 }
 

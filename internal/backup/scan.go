@@ -33,37 +33,55 @@ const locked = "not opened: it may require another passphrase or seal"
 
 // ListDirectory finds the newest backups in the directory r.File. It fails if no file can be read.
 func ListDirectory(ctx context.Context, r Restoration) (*Listing, error) {
-	if err := hardening.Process(); err != nil {
+	var s scanner
+	if err := s.scanAll(ctx, r); err != nil {
 		return nil, err
+	}
+
+	s.listing.add(s.files)
+	return &s.listing, nil
+}
+
+// listEveryFile is ListDirectory for a search, which also needs the superseded files.
+func listEveryFile(ctx context.Context, r Restoration) ([]File, error) {
+	s := scanner{everyFile: true, headersOnly: true}
+	err := s.scanAll(ctx, r)
+	return s.files, err
+}
+
+func (s *scanner) scanAll(ctx context.Context, r Restoration) error {
+	if err := hardening.Process(); err != nil {
+		return err
 	}
 	defer r.Progress("", 0)
 	r.Progress("reading the backups", 0)
 
 	paths, err := r.Storage.listAll(ctx, r.File)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrNotListed, err)
+		return fmt.Errorf("%w: %w", ErrNotListed, err)
 	}
 	opener, err := r.fileOpener(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
 
-	s := scanner{opener: opener, failures: make(map[string][]error), storage: r.Storage}
+	s.opener = opener
+	s.failures = make(map[string][]error)
+	s.storage = r.Storage
 	if r.root != nil {
 		s.roots = append(s.roots, r.root)
 	}
 	for _, path := range paths {
 		if err := s.scan(ctx, path); err != nil {
-			return nil, err
+			return err
 		}
 	}
 
 	if !slices.ContainsFunc(s.files, func(f File) bool { return f.Readable }) {
-		return nil, cmp.Or(s.firstError, fmt.Errorf("%s: %w", r.File, ErrNoBackups))
+		return cmp.Or(s.firstError, fmt.Errorf("%s: %w", r.File, ErrNoBackups))
 	}
 	s.readLocked(ctx)
-	s.listing.add(s.files)
-	return &s.listing, nil
+	return nil
 }
 
 // HasBackups reports whether a directory or bucket has files that are named like backups.
@@ -98,6 +116,8 @@ type scanner struct {
 	storage  *Storage
 	// headersOnly trusts the authenticated header of a file, and does not read its keys.
 	headersOnly bool
+	// everyFile includes superseded files, and those that were saved before a restore.
+	everyFile bool
 
 	files      []File
 	listing    Listing
@@ -112,7 +132,7 @@ func (s *scanner) scan(ctx context.Context, path string) error {
 		return nil
 	}
 
-	if strings.HasPrefix(name, replacedPrefix) {
+	if strings.HasPrefix(name, replacedPrefix) && !s.everyFile {
 		const problem = "saved before a restore; specify this file to undo that restore"
 		s.listing.Skipped = append(s.listing.Skipped, File{Path: path, Problem: problem})
 		s.firstError = cmp.Or(s.firstError, fmt.Errorf("%s: %s", path, problem))
@@ -214,7 +234,7 @@ func (s *scanner) read(ctx context.Context, path string) error {
 // isSuperseded reports whether a good file of the same series includes a backup, and so also all
 // that backup's ancestors.
 func (s *scanner) isSuperseded(path, id string) bool {
-	return slices.ContainsFunc(s.files, func(f File) bool {
+	return !s.everyFile && slices.ContainsFunc(s.files, func(f File) bool {
 		return f.Problem == "" && strings.HasPrefix(filepath.Base(path), seriesPrefix(f.Series)) && f.lineage.includes(id)
 	})
 }

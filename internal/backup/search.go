@@ -34,8 +34,11 @@ type Search struct {
 	Storage             *Storage
 	Known               []operator.BackupFile
 	More                []string // other files, or directories with files
-	// Deleted is the ID or ARN of the KMS key if the installation has no such key, and otherwise "".
-	Deleted string
+	// Deleted is the ID or ARN of the KMS key if the installation lacks it or its DeletedMaterial, and
+	// otherwise "". ReturnFlags complete the command that brings it back.
+	Deleted         string
+	DeletedMaterial []string
+	ReturnFlags     []string
 	// Forget is called with the IDs of the known files that were not found, which then get no place, and with their descriptions. It may be nil.
 	Forget func(ids []string, described []operator.KeyPlace) error
 }
@@ -77,7 +80,7 @@ func SearchFiles(ctx context.Context, s Search) (places []operator.KeyPlace, err
 		file := searchedFile{path: path, archive: archive{storage: storage}}
 		failed := file.withDatabase(ctx, path, root, func(i *installation.Installation) error { return file.read(ctx, i, &s.Key) })
 		found[file.record.ID] = true
-		if file.canReturn(s.Deleted) && !file.made.Before(source.made) {
+		if file.canReturn(s.Deleted, s.DeletedMaterial) && !file.made.Before(source.made) {
 			source = returnSource{file.made, len(places), diagnosis.ReturnKeysCommand(path, AsOfArgs(asOf)...)}
 		}
 		return file.place(failed)
@@ -95,7 +98,7 @@ func SearchFiles(ctx context.Context, s Search) (places []operator.KeyPlace, err
 		return nil, ctx.Err()
 	}
 	if source.words != nil {
-		places[source.place].ReturnCommand = terminal.Command(append(source.words, "--key", s.Deleted)...)
+		places[source.place].ReturnCommand = terminal.Command(slices.Concat(source.words, []string{"--key", s.Deleted}, s.ReturnFlags)...)
 	}
 	return s.addMissing(places, found)
 }
@@ -243,10 +246,16 @@ type searchedFile struct {
 	records  []*keys.Key
 }
 
-// canReturn reports whether the file has both the record of a KMS key and key material.
-func (f *searchedFile) canReturn(idOrARN string) bool {
-	isNamed := func(k *keys.Key) bool { return k.ID == idOrARN || k.ARN() == idOrARN }
-	return slices.ContainsFunc(f.records, isNamed) && len(f.material)+len(f.held) > 0
+// canReturn reports whether the file has both the record of a KMS key and key material, which must
+// be among materialIDs if there are any.
+func (f *searchedFile) canReturn(idOrARN string, materialIDs []string) bool {
+	isWanted := func(m *keys.MaterialRecord) bool {
+		return len(materialIDs) == 0 || m.Present() && slices.Contains(materialIDs, m.ID)
+	}
+	isUseful := func(k *keys.Key) bool {
+		return (k.ID == idOrARN || k.ARN() == idOrARN) && slices.ContainsFunc(k.Materials(), isWanted)
+	}
+	return slices.ContainsFunc(f.records, isUseful) && len(f.material)+len(f.held) > 0
 }
 
 // withDatabase opens a file with the root key, extracts its database into a temporary directory, and calls read with it.

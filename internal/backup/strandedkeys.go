@@ -11,11 +11,9 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
-	"keyward/internal/base/fault"
 	"keyward/internal/base/hardening"
 	"keyward/internal/base/rootkey"
 	"keyward/internal/installation"
-	"keyward/internal/services/cloudtrail"
 	"keyward/internal/services/kms/keys"
 	"keyward/internal/services/kms/life"
 	"keyward/internal/services/kms/material"
@@ -29,8 +27,8 @@ var (
 	ErrNeedsKeys = errors.New("cannot tell stranded keys from deleted ones")
 )
 
-// KeyReturn adds keys from a backup to a running installation. Call Open, Read, Plan and Run in
-// this order.
+// KeyReturn adds keys from a backup to a running installation. Call Open, Read or Search, Plan and
+// Run in this order.
 type KeyReturn struct {
 	// Names are key IDs or ARNs. Without any, the keys that a restore has left behind return.
 	Names []string
@@ -39,8 +37,16 @@ type KeyReturn struct {
 	// Call performs an operation of the installation's API.
 	Call func(ctx context.Context, operation string, in, out any) error
 
-	// Read sets these.
-	Made       time.Time
+	// Destination is where the installation last wrote backups, or "". Open sets it.
+	Destination string
+	// NeedsKeys is ErrNeedsKeys with its cause, or nil. Open and Plan set it, and Run returns it.
+	NeedsKeys error
+	// AuditLogSince is when the audit log begins, by the installation's clock. Plan sets it.
+	AuditLogSince time.Time
+
+	// Read and Search set these.
+	Made       time.Time // of the file that Read has used
+	Searched   int       // the number of files
 	Candidates []*Candidate
 	Older      []string // ARNs of keys with something that is missing, but older than the restored backup
 	NotFound   []string // of Names
@@ -51,8 +57,7 @@ type KeyReturn struct {
 	config  installation.Config
 	root    *rootkey.Ring
 	restore installation.LastRestore
-	file    string
-	cutoff  life.Cutoff
+	history lineage // the backups from which the installation descends
 }
 
 // Open unlocks the root key of the installation that receives the keys.
@@ -69,13 +74,36 @@ func (r *KeyReturn) Open(ctx context.Context, c installation.Config) error {
 	r.root = seals.Key()
 
 	err = inspect(ctx, c, func(i *installation.Installation) (err error) {
+		// If these records are corrupted, the operator names the directory, and dates order the files.
+		files, _ := i.Backups().Files(ctx)
+		r.Destination = lastDestination(files)
+		r.history.History, _ = i.BackupFiles(ctx)
+		r.history.Runs, _ = i.ContinuousRuns(ctx)
+
 		r.restore, err = i.LastRestore(ctx)
 		return err
 	})
-	if err == nil && len(r.Names) == 0 && r.restore.Made.IsZero() {
-		return fmt.Errorf("%w, because the installation has no record of a restored backup's date", ErrNeedsKeys)
+	if len(r.Names) == 0 && r.restore.Made.IsZero() {
+		r.NeedsKeys = fmt.Errorf("%w, because the installation has no record of a restored backup's date", ErrNeedsKeys)
 	}
 	return err
+}
+
+// isOwn reports whether a file shows an earlier state of this installation since its last restore.
+// The series is not enough: it survives a restore by PostgreSQL, and a copy of the data directory.
+func (r *KeyReturn) isOwn(f File) bool {
+	isOfSeries := f.Series == seriesID(r.root, r.restore.Mark)
+	return slices.Contains(r.history.History, f.id) || isOfSeries && r.history.includes(f.id)
+}
+
+// cutoff returns what may return from a file.
+func (r *KeyReturn) cutoff(s *Source) life.Cutoff {
+	if len(r.Names) > 0 {
+		return life.Cutoff{File: s.ownClock}
+	}
+
+	// Without a date, every key counts as newer. That is only for a plan: see NeedsKeys.
+	return life.Cutoff{Restored: cmp.Or(r.restore.Made, time.Unix(0, 0)), File: s.ownClock}
 }
 
 // Source returns the description of a file or a directory, in which the installation's own root key
@@ -92,9 +120,7 @@ func (r *KeyReturn) Source(place string, storage *Storage) Restoration {
 
 // Choice is Listing.Choice without the installation's own backups, if there are others.
 func (r *KeyReturn) Choice(l *Listing) (File, bool) {
-	own := seriesID(r.root, r.restore.Mark)
-
-	others := slices.DeleteFunc(l.contenders(), func(f File) bool { return f.Series == own })
+	others := slices.DeleteFunc(l.contenders(), r.isOwn)
 	if len(others) == 1 && others[0].Problem == "" {
 		return others[0], true
 	}
@@ -106,24 +132,69 @@ func (r *KeyReturn) Read(ctx context.Context, from Restoration) error {
 	defer from.Progress("", 0)
 	from.Progress("reading the backup", 0)
 
-	return r.withFile(ctx, from, func(a *archive, file *installation.Installation) error {
-		r.file = from.File
-		r.Made = a.made
-		r.Notes = GapNotes(a.record.Gaps, "a later backup may have them")
-		if a.record.Damaged {
-			r.Notes = append(r.Notes, warningNotes([]error{errDamagedFile})...)
-		}
+	read := func(ctx context.Context, s *Source, file *installation.Installation) error {
+		r.Made = s.Made
+		r.Searched = 1
+		r.Notes = s.notes
+		s.notes = nil
 
-		if a.record.isSound() { // a later root key rotation may have ended the file's integrity tags
-			ctx = sqlstore.WithoutChecks(ctx)
-		}
-
-		found, err := r.find(ctx, file)
+		found, err := r.find(ctx, s, file)
 		if err != nil {
 			return fmt.Errorf("%s: %w", from.File, err)
 		}
-		r.Candidates, err = r.readCandidates(ctx, file, found)
+		if r.Candidates, err = r.readCandidates(ctx, s, file, found); err != nil {
+			return err
+		}
+		return addBackingKeys(ctx, file, r.Candidates)
+	}
+	if err := r.withSource(ctx, from, File{Path: from.File}, read); err != nil {
 		return err
+	}
+
+	r.finishReading()
+	return nil
+}
+
+// finishReading sorts the candidates, and sets the fields that depend on them.
+func (r *KeyReturn) finishReading() {
+	slices.SortFunc(r.Candidates, func(a, b *Candidate) int { return compareForReturn(a.Key, b.Key) })
+
+	found := make(map[string]bool)
+	for _, c := range r.Candidates {
+		found[c.Key.ID] = true
+		found[c.Key.ARN()] = true
+
+		r.Notes = append(r.Notes, c.Source.notes...)
+		c.Source.notes = nil
+	}
+	r.NotFound = slices.DeleteFunc(slices.Clone(r.Names), func(name string) bool { return found[name] })
+}
+
+// withSource is withFile for a file that may come from a listing. read gets the context for its records.
+func (r *KeyReturn) withSource(
+	ctx context.Context, from Restoration, f File,
+	read func(context.Context, *Source, *installation.Installation) error,
+) error {
+	from.File = f.Path
+	from.root = cmp.Or(f.root, r.root)
+
+	return r.withFile(ctx, from, func(a *archive, file *installation.Installation) error {
+		f.Made = a.made
+		f.id = a.record.ID
+		if a.record.Lineage != nil {
+			f.Series = a.record.Lineage.Series
+		}
+
+		s := &Source{File: f, ownClock: file.ByOwnClock(ctx, a.made), isOwn: r.isOwn(f)}
+		s.notes = GapNotes(a.record.Gaps, "a later backup may have them")
+		if a.record.Damaged {
+			s.notes = append(s.notes, warningNotes([]error{errDamagedFile})...)
+		}
+
+		if a.record.isSound() { // a later root key rotation may have ended the file's integrity tags
+			return read(sqlstore.WithoutChecks(ctx), s, file)
+		}
+		return read(ctx, s, file)
 	})
 }
 
@@ -132,7 +203,7 @@ func (r *KeyReturn) Read(ctx context.Context, from Restoration) error {
 func (r *KeyReturn) withFile(
 	ctx context.Context, from Restoration, read func(*archive, *installation.Installation) error,
 ) error {
-	root := r.root
+	root := from.root
 
 	header, unknown := from.Storage.readRecord(ctx, from.File, root)
 	if unknown != nil || !header.isSound() {
@@ -152,65 +223,53 @@ func (r *KeyReturn) withFile(
 	return a.withDatabase(ctx, from.File, root, func(file *installation.Installation) error { return read(a, file) })
 }
 
-func (r *KeyReturn) find(ctx context.Context, file *installation.Installation) ([]sqlstore.FoundKey, error) {
-	r.cutoff = life.Cutoff{File: file.ByOwnClock(ctx, r.Made)}
+func (r *KeyReturn) find(ctx context.Context, s *Source, file *installation.Installation) ([]sqlstore.FoundKey, error) {
 	if len(r.Names) > 0 {
 		return r.findNamed(ctx, file)
 	}
-	r.cutoff.Restored = r.restore.Made
+	return r.findStranded(ctx, file, r.cutoff(s))
+}
 
-	origin, err := file.LastRestore(ctx)
-	if fault.UnlessNoProof(err) != nil {
-		return nil, err
+// ids returns the key IDs in Names, each once.
+func (r *KeyReturn) ids() (ids []string) {
+	for _, name := range r.Names {
+		ids = append(ids, cmp.Or(name[strings.LastIndex(name, "/")+1:], name))
 	}
-	if string(origin.Mark) == string(r.restore.Mark) && time.Since(r.Made) > cloudtrail.Retention {
-		return nil, fmt.Errorf("%w, because the installation wrote this backup before its audit log begins", ErrNeedsKeys)
-	}
-	return r.findStranded(ctx, file)
+	return slices.Compact(slices.Sorted(slices.Values(ids)))
 }
 
 func (r *KeyReturn) findNamed(ctx context.Context, file *installation.Installation) (found []sqlstore.FoundKey, _ error) {
-	seen := make(map[keys.KeyRef]bool)
-
-	for _, name := range r.Names {
-		id := name[strings.LastIndex(name, "/")+1:]
-		matches := 0
-
-		err := file.DB.EachKey(ctx, cmp.Or(id, name), func(k sqlstore.FoundKey) {
-			if name != k.ID && name != k.ARN() {
-				return
-			}
-			if matches++; !seen[k.Ref()] {
-				seen[k.Ref()] = true
+	for _, id := range r.ids() {
+		err := file.DB.EachKey(ctx, id, func(k sqlstore.FoundKey) {
+			if slices.Contains(r.Names, k.ID) || slices.Contains(r.Names, k.ARN()) {
 				found = append(found, k)
 			}
 		})
 		if err != nil {
 			return nil, err
 		}
-		if matches == 0 {
-			r.NotFound = append(r.NotFound, name)
-		}
 	}
 	return found, nil
 }
 
 // findStranded only saves the server from examining every key. The server makes the decisions.
-func (r *KeyReturn) findStranded(ctx context.Context, file *installation.Installation) (found []sqlstore.FoundKey, _ error) {
-	present, err := r.readPresent(ctx)
+func (r *KeyReturn) findStranded(
+	ctx context.Context, file *installation.Installation, cutoff life.Cutoff,
+) (found []sqlstore.FoundKey, _ error) {
+	present, err := r.readPresent(ctx, "")
 	if err != nil {
-		return nil, fmt.Errorf("reading the installation's keys: %w", err)
+		return nil, err
 	}
 
 	err = file.DB.EachKey(ctx, "", func(k sqlstore.FoundKey) {
-		switch class := present.classify(k.Key, r.cutoff); {
+		switch class := present.classify(k.Key, cutoff); {
 		case class == stranded, !k.Readable:
 			found = append(found, k)
 		case class == older:
 			r.Older = append(r.Older, k.ARN())
 		}
 
-		if r.cutoff.Includes(k.Created) && present.has(k.ARN(), string(types.KeyStateDisabled)) {
+		if r.NeedsKeys == nil && cutoff.Includes(k.Created) && present.has(k.ARN(), string(types.KeyStateDisabled)) {
 			r.StillDisabled++
 		}
 	})
@@ -223,29 +282,35 @@ type presentKeys struct {
 	awaitingGrants []string // ARNs
 }
 
-func (r *KeyReturn) readPresent(ctx context.Context) (presentKeys, error) {
+// readPresent reads the keys with some IDs, of which "" stands for all.
+func (r *KeyReturn) readPresent(ctx context.Context, ids ...string) (presentKeys, error) {
 	present := presentKeys{materialSet: make(materialSet)}
 	store := material.NewDefaultStore(r.root)
 
-	err := inspect(ctx, r.config, func(i *installation.Installation) (err error) {
-		if present.awaitingGrants, err = i.DB.KeysAwaitingGrants(ctx); err != nil {
-			return err
+	add := func(k sqlstore.FoundKey) {
+		corrupted := store.Damaged(k.Key)
+		if present.add(k.ARN()); k.State == types.KeyStateDisabled {
+			present.add(k.ARN(), string(k.State))
 		}
 
-		return i.DB.EachKey(ctx, "", func(k sqlstore.FoundKey) {
-			corrupted := store.Damaged(k.Key)
-			if present.add(k.ARN()); k.State == types.KeyStateDisabled {
-				present.add(k.ARN(), string(k.State))
+		for _, m := range k.Materials() {
+			if m.Present() && !slices.Contains(corrupted, m) {
+				present.add(k.ARN(), m.ID)
 			}
+		}
+	}
 
-			for _, m := range k.Materials() {
-				if m.Present() && !slices.Contains(corrupted, m) {
-					present.add(k.ARN(), m.ID)
-				}
-			}
-		})
+	err := inspect(ctx, r.config, func(i *installation.Installation) (err error) {
+		present.awaitingGrants, err = i.DB.KeysAwaitingGrants(ctx)
+		for _, id := range ids {
+			err = cmp.Or(err, i.DB.EachKey(ctx, id, add))
+		}
+		return err
 	})
-	return present, err
+	if err != nil {
+		return present, fmt.Errorf("reading the installation's keys: %w", err)
+	}
+	return present, nil
 }
 
 // keyClass compares a key in a backup with the installation.

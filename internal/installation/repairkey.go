@@ -145,7 +145,7 @@ func replaceParts(store *material.DefaultStore, found sqlstore.FoundKey, from []
 	return r
 }
 
-// unknownMaterial returns the IDs of key material in a backup of which k has no record.
+// unknownMaterial returns the IDs of key material in a backup that k lacks.
 func unknownMaterial(k *keys.Key, from []*keys.Key) (ids []string) {
 	for _, related := range from {
 		if related.Identity() != k.Identity() || k.Imported() && related.Scope != k.Scope {
@@ -153,7 +153,7 @@ func unknownMaterial(k *keys.Key, from []*keys.Key) (ids []string) {
 		}
 
 		for _, m := range related.Materials() {
-			if life.LacksMaterial(k, m) && k.Record(m.ID) == nil && !slices.Contains(ids, m.ID) {
+			if life.LacksMaterial(k, m) && !slices.Contains(ids, m.ID) {
 				ids = append(ids, m.ID)
 			}
 		}

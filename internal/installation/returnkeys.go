@@ -2,6 +2,7 @@ package installation
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -19,11 +20,16 @@ const returnLifetime = 15 * time.Minute
 type restoredBackup struct {
 	Restore []byte    `json:"restore"` // the value of RestoreSetting
 	Made    time.Time `json:"made"`    // by the installation's clock
+	At      time.Time `json:"at,omitzero"`
 }
 
 // NoteRestore records that the installation is a new restore of a backup.
 func (i *Installation) NoteRestore(ctx context.Context, mark []byte, made time.Time) error {
-	value, err := json.Marshal(restoredBackup{Restore: mark, Made: i.ByOwnClock(ctx, made)})
+	value, err := json.Marshal(restoredBackup{
+		Restore: mark,
+		Made:    i.ByOwnClock(ctx, made),
+		At:      i.ByOwnClock(ctx, time.Now()),
+	})
 	if err != nil {
 		return err
 	}
@@ -43,6 +49,7 @@ func (i *Installation) ByOwnClock(ctx context.Context, t time.Time) time.Time {
 type LastRestore struct {
 	Mark []byte    // the value of RestoreSetting
 	Made time.Time // the date of the backup, or zero if it is unknown
+	At   time.Time // the date of the restore. 0.10.0 did not record it, so Made stands in
 }
 
 // LastRestore reads the result of NoteRestore.
@@ -64,7 +71,7 @@ func (i *Installation) LastRestore(ctx context.Context) (LastRestore, error) {
 	if json.Unmarshal(value, &stored) != nil || !bytes.Equal(stored.Restore, mark) {
 		return LastRestore{Mark: mark}, nil
 	}
-	return LastRestore{Mark: mark, Made: stored.Made}, nil
+	return LastRestore{Mark: mark, Made: stored.Made, At: cmp.Or(stored.At, stored.Made)}, nil
 }
 
 // sealedReturn is the content of operator.ReturnKeysInput.Request.

@@ -34,6 +34,8 @@ type LocateKeyOutput struct {
 	Places []KeyPlace
 	Query  cloudhsm.KeyQuery
 	Files  []BackupFile
+	// DeletedMaterial has the IDs of imported key material that the existing key no longer has.
+	DeletedMaterial []string
 }
 
 // keySearch is a call of LocateKey.
@@ -108,6 +110,11 @@ func (s *keySearch) inDatabase(ctx context.Context, scope arn.Scope, name string
 	for _, k := range s.records {
 		s.note("KMS key %s is %s.", k.ARN(), k.State)
 		s.Places = append(s.Places, recordPlace(k))
+		for _, m := range k.Materials() {
+			if k.Imported() && m.ID != "" && !m.Present() {
+				s.DeletedMaterial = append(s.DeletedMaterial, m.ID)
+			}
+		}
 		if k.InCluster() {
 			s.Query.BackingKeyID = k.Material.BackingKeyID
 		}

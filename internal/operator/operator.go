@@ -227,6 +227,8 @@ type Trail interface {
 	Continue(ctx context.Context, position string) (cloudtrail.Page, error)
 	// History returns the changes of resources.
 	History(ctx context.Context, h cloudtrail.History) (all []types.Event, token string, err error)
+	// CompleteSince returns the time since which History and the counts of uses have all events.
+	CompleteSince(ctx context.Context) (time.Time, error)
 	// Find returns the events that have several properties.
 	Find(ctx context.Context, f cloudtrail.Filter) (cloudtrail.Found, error)
 	// Minutes returns the cryptographic calls by minute, and until when the counts may be too low.

@@ -167,7 +167,7 @@ func (r *keyReturn) returnMaterial(ctx context.Context, saved *SavedKey, result 
 		return nil
 	}
 
-	event := r.event(saved.Key, []string{"material in " + c.ID})
+	event := r.event(saved, saved.Key, []string{"material in " + c.ID})
 	return r.Keys.Life.Store.Change(ctx, event, func(keys.Tx) error { return nil })
 }
 

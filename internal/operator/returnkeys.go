@@ -40,6 +40,7 @@ type KeyReturn struct {
 	DefaultPolicy bool   // also for the events
 	Cutoff        life.Cutoff
 	Keys          []SavedKey
+	Continued     bool // an earlier call has returned the key, and this one has further grants
 }
 
 // SavedKey is a key in a backup file, with what its custom key store needs.
@@ -49,6 +50,10 @@ type SavedKey struct {
 	// BackingKey and Parcel are nil unless a cluster backup in the file has the key material.
 	BackingKey *hsmproto.ManifestKey
 	Parcel     *hsmnode.Parcel
+	// OtherFiles have supplied some of the key material. OldestFile is the date of the earliest, if
+	// that precedes KeyReturn.File.
+	OtherFiles []string
+	OldestFile time.Time
 }
 
 // ReturnKeysOutput has one result for each key, in the same order.
@@ -57,6 +62,9 @@ type ReturnKeysOutput struct {
 	HsmLogin *HsmLogin // of a dry run in which a key NeedsHsmLogin
 	// HsmLoginFailed means that the password must not be sent again, because that would lock the admin.
 	HsmLoginFailed bool
+	// AuditLogSince is when the audit log begins. Earlier deletions, rotations and revocations are
+	// unknown. 0.10.0 does not report it.
+	AuditLogSince *time.Time
 }
 
 // HsmLogin says whose password a call needs.
@@ -81,9 +89,13 @@ type ReturnedKey struct {
 	// AbsentPrincipals are named in the policy or the grants of an added key, but do not exist. New
 	// ones with these names get no access.
 	AbsentPrincipals []string
+	// Later is set for an added key.
+	Later LaterChanges
 
 	Skipped string // see life.Merged
 	Locked  bool   // the Problem is that nobody could enable it
+	// Incomplete means that the Problem is missing key material, which another backup may have.
+	Incomplete bool
 	// Problem is why the key cannot return, or why its key material does not work.
 	Problem string
 }
@@ -99,7 +111,7 @@ func (k *ReturnedKey) Changes() bool {
 	return k.Added || len(k.Gains) > 0 || k.Grants > 0 || k.AwaitsGrants || k.NeedsHsmLogin
 }
 
-const errLocked life.Obstacle = "nobody could enable it or replace its policy; add --default-policy"
+const errLocked life.Obstacle = "nobody could enable it or replace its policy"
 
 // keyReturn is a call of ReturnKeys.
 type keyReturn struct {
@@ -108,8 +120,8 @@ type keyReturn struct {
 	call    *operation.Call
 	dryRun  bool
 
-	deletions map[string]life.Deletions // by ARN
-	cluster   *returnCluster            // nil for other key stores
+	history map[string]keyHistory // by ARN
+	cluster *returnCluster        // nil for other key stores
 }
 
 func (s *KeyService) returnKeys(ctx context.Context, c *operation.Call, in *ReturnKeysInput) (*ReturnKeysOutput, error) {
@@ -133,11 +145,15 @@ func (s *KeyService) returnKeys(ctx context.Context, c *operation.Call, in *Retu
 }
 
 func (r *keyReturn) run(ctx context.Context) (_ *ReturnKeysOutput, err error) {
-	if r.deletions, err = r.readDeletions(ctx); err != nil {
-		return nil, fmt.Errorf("searching the audit log for deletions: %w", err)
+	since, err := r.Trail.CompleteSince(ctx)
+	if err == nil {
+		r.history, err = r.readHistory(ctx)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("searching the audit log for changes of the keys: %w", err)
 	}
 
-	out := &ReturnKeysOutput{Keys: make([]ReturnedKey, len(r.request.Keys))}
+	out := &ReturnKeysOutput{Keys: make([]ReturnedKey, len(r.request.Keys)), AuditLogSince: &since}
 	for n := range r.request.Keys {
 		if out.Keys[n], err = r.returnKey(ctx, &r.request.Keys[n]); err != nil {
 			return nil, fmt.Errorf("returning %s: %w", r.request.Keys[n].Key.ARN(), err)
@@ -162,18 +178,19 @@ func (r *keyReturn) returnKey(ctx context.Context, saved *SavedKey) (ReturnedKey
 		return asProblem(err)
 	}
 
+	history := r.history[saved.Key.ARN()]
 	done, err := r.Keys.Life.Return(ctx, life.Return{
 		SavedKey:  saved.SavedKey,
-		Selection: life.Selection{Cutoff: r.request.Cutoff, Deleted: r.deletions[saved.Key.ARN()]},
+		Selection: life.Selection{Cutoff: r.request.Cutoff, Deleted: history.deletions},
 		Obstacle:  obstacle,
-		Event:     r.event,
+		Event:     func(k *keys.Key, restored []string) *audit.Event { return r.event(saved, k, restored) },
 		DryRun:    r.dryRun,
 	})
 	if err != nil {
 		return asProblem(err)
 	}
 
-	result := describeReturn(done)
+	result := describeReturn(done, history)
 	if done.Added && r.dryRun {
 		if result.AbsentPrincipals, err = r.absentPrincipals(ctx, saved); err != nil {
 			return asProblem(err)
@@ -245,7 +262,7 @@ func asProblem(err error) (ReturnedKey, error) {
 	}
 }
 
-func describeReturn(done life.Returned) ReturnedKey {
+func describeReturn(done life.Returned, history keyHistory) ReturnedKey {
 	result := ReturnedKey{
 		Added: done.Added, Aliases: done.Aliases, TakenAliases: done.TakenAliases,
 		Grants: done.Grants, AwaitsGrants: done.AwaitsGrants, Skipped: done.Skipped,
@@ -262,28 +279,50 @@ func describeReturn(done life.Returned) ReturnedKey {
 	result.PrimaryRegion = k.PrimaryRegion
 	_, result.ValidTo = k.Expiration()
 
+	if done.Added {
+		result.Later = history.later
+	}
+	result.Problem = describeLack(done, history)
+	result.Incomplete = result.Problem != ""
+	return result
+}
+
+// describeLack says which key material a key still lacks after its return, or returns "".
+func describeLack(done life.Returned, history keyHistory) string {
+	k := done.Key
 	lacked := strings.Join(done.Lacked, ", ")
+	rotated := history.lostRotation(k)
+
 	switch {
 	case lacked != "" && k.Imported():
-		result.Problem = "its imported key material " + lacked + " has expired, or is corrupted in the backup"
+		return "its imported key material " + lacked + " has expired, or is corrupted in the backup"
 	case lacked != "":
-		result.Problem = "the backup's copy of its key material " + lacked + " is corrupted; try another backup"
-	case k.State == types.KeyStatePendingImport && k.Material.ID != "" && (done.Added || done.Skipped == ""):
-		result.Problem = "the backup lacks some of its imported key material; import that, or try another backup"
+		return "the backup's copy of its key material " + lacked + " is corrupted"
+	case !done.Added && done.Skipped != "":
+		return ""
+	case k.State == types.KeyStatePendingImport && k.Material.ID == "":
+		return "the backup has no key material for it, because none had been imported yet"
+	case k.State == types.KeyStatePendingImport:
+		return "the backup lacks some of its imported key material"
+	case rotated != nil:
+		return "the backup lacks the key material from its rotation on " + minute(*rotated) +
+			", so data that was encrypted after that cannot be decrypted"
+	default:
+		return ""
 	}
-	return result
 }
 
 // testKeys sets the Problem of each key whose key material does not work.
 func (r *keyReturn) testKeys(ctx context.Context, results []ReturnedKey) {
 	for n := range results {
 		result := &results[n]
-		if result.State == "" || result.Problem != "" {
+		if result.State == "" || result.Problem != "" && !result.Incomplete {
 			continue
 		}
 
 		if err := r.testKey(ctx, &r.request.Keys[n]); err != nil {
 			result.Problem = "the test of its key material failed: " + err.Error()
+			result.Incomplete = false
 		}
 	}
 }
@@ -298,7 +337,7 @@ func (r *keyReturn) testKey(ctx context.Context, saved *SavedKey) error {
 	for _, m := range k.Materials() {
 		isExpected := m.Present() || !k.Imported() && !k.InCluster()
 		if isExpected && r.Keys.Life.Material.Default.Check(k, m) != nil {
-			return fmt.Errorf("%s is corrupted; to repair it, repeat the command with --key and without --missing", m.ID)
+			return fmt.Errorf("%s is corrupted; to repair it, specify a backup file and --key %s, without --missing", m.ID, k.ARN())
 		}
 	}
 
@@ -309,7 +348,7 @@ func (r *keyReturn) testKey(ctx context.Context, saved *SavedKey) error {
 }
 
 // event returns the event for one key, which its account finds in the key's Region.
-func (r *keyReturn) event(k *keys.Key, restored []string) *audit.Event {
+func (r *keyReturn) event(saved *SavedKey, k *keys.Key, restored []string) *audit.Event {
 	call := r.call.Event
 	event := &audit.Event{
 		ID: audit.NewID(call.Time, uuid.NewString()), RequestID: call.RequestID, Time: call.Time,
@@ -320,6 +359,9 @@ func (r *keyReturn) event(k *keys.Key, restored []string) *audit.Event {
 
 	event.Request.Add("keyId", k.ARN())
 	event.Request.Add("file", r.request.File)
+	if len(saved.OtherFiles) > 0 {
+		event.Request.Add("otherFiles", saved.OtherFiles)
+	}
 	event.Request.Add("defaultPolicy", r.request.DefaultPolicy)
 	event.Response.Add("restored", restored)
 

@@ -22,11 +22,8 @@ func Choose(
 		return nil // the restore reports a missing file
 	}
 
-	if from.Passphrase.Empty() && from.PassphraseFile != "" {
-		var err error
-		if from.Passphrase, err = backup.ReadPassphrase(from.PassphraseFile); err != nil {
-			return err
-		}
+	if err := readPassphrase(from); err != nil {
+		return err
 	}
 
 	listing, err := backup.ListDirectory(ctx, *from)
@@ -47,6 +44,28 @@ func Choose(
 	from.File = chosen.Path
 	_, _ = fmt.Fprintf(env.Stderr, "Using %s (%s).\n", terminal.Visible(chosen.Path), chosen.Summary())
 	return nil
+}
+
+// Search runs a search of the whole directory in from.File, and explains its errors as Choose does.
+func Search(
+	ctx context.Context, env cli.Env, from backup.Restoration, search func(context.Context, backup.Restoration) error,
+) error {
+	if err := readPassphrase(&from); err != nil {
+		return err
+	}
+
+	if err := search(ctx, from); err != nil {
+		return explainListing(ctx, env, from, err)
+	}
+	return nil
+}
+
+// readPassphrase reads the file once for all backups, because it may be a pipe.
+func readPassphrase(from *backup.Restoration) (err error) {
+	if from.Passphrase.Empty() && from.PassphraseFile != "" {
+		from.Passphrase, err = backup.ReadPassphrase(from.PassphraseFile)
+	}
+	return err
 }
 
 // explainListing takes the error for a directory without any readable backup.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/alecthomas/kong"
 	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"keyward/internal/api/operation"
@@ -18,14 +19,14 @@ import (
 type RestoreKeys struct {
 	Cluster string   `help:"The cluster to restore missing keys to." placeholder:"CLUSTER-ID"`
 	File    string   `help:"Use this backup file. Without --missing, repair the corrupted key material or policy of each --key from it. Requires a seal, such as the key file that unlocks the root key. Cannot be combined with --cluster." placeholder:"FILE" s3:""`
-	Missing bool     `help:"Add the keys and key material that the installation lacks from --file, which can also be a directory or s3://BUCKET/PREFIX. Keys return disabled, and nothing is overwritten."`
+	Missing bool     `help:"Add the keys and key material that the installation lacks from its backups. --file can name another file, directory or s3://BUCKET/PREFIX. Keys return disabled, and nothing is overwritten."`
 	Force   bool     `help:"Continue even if the backup can repair only part of a key, or might restore an outdated key policy. Applies only to --file."`
 	Key     []string `help:"Restore only this KMS key or its key material. Can be repeated." absent:"all KMS keys with missing key material; with --missing, everything that is newer than the last restored backup" placeholder:"KEY-ID"`
 	Label   []string `help:"Restore only keys with this label, searching all HSM users and cluster backups. Can be repeated." sep:"none" placeholder:"LABEL"`
 	Backup  string   `help:"Restore from this cluster backup only. By default, the missing keys of every HSM user are restored. To select specific keys, add --key or --label." absent:"the newest backup that contains the key" placeholder:"BACKUP-ID"`
 	DryRun  bool     `help:"List the keys without restoring them."`
 
-	DefaultPolicy  bool   `help:"With --missing, give returning keys the default key policy and no grants."`
+	DefaultPolicy  bool   `help:"With --missing, give every returning key the default key policy and no grants. Use --key to limit it."`
 	PassphraseFile string `help:"With --missing, read the backup's passphrase from this file." absent:"decrypt the backup with the root key or the seal, or prompt for the passphrase" placeholder:"FILE"`
 	cli.AsOfFlag
 
@@ -34,6 +35,8 @@ type RestoreKeys struct {
 	hsmadmin.LoginFlags
 	cli.S3Flag
 	target.RootKeyFlags
+
+	next followUp
 }
 
 // Needs implements target.Command.
@@ -42,7 +45,9 @@ func (c *RestoreKeys) Needs() target.Needs {
 }
 
 // Run prints a line for each key. The exit status is 1 if a key remains lost.
-func (c *RestoreKeys) Run(ctx context.Context, env target.Env) error {
+func (c *RestoreKeys) Run(ctx context.Context, parsed *kong.Context, env target.Env) error {
+	c.next = newFollowUp(parsed)
+
 	if c.Missing {
 		return c.returnMissing(ctx, env)
 	}

@@ -24,21 +24,22 @@ func (c *RestoreKeys) Validate(parsed *kong.Context) error {
 	forMissing := c.DefaultPolicy || c.PassphraseFile != "" || !c.AsOfTime().IsZero()
 	isRepair := c.File != "" && !c.Missing
 	namesDatabase := c.Database != "" || c.DatabaseFromEnv
+	usesFiles := c.File != "" || c.Missing
 	switch {
-	case (c.Cluster == "") == (c.File == ""):
+	case (c.Cluster != "") == usesFiles:
 		return errors.New("specify either --cluster CLUSTER-ID to restore keys from cluster backups, " +
-			"or --file FILE to use a backup file")
-	case c.File == "" && c.Missing:
-		return errors.New("--missing requires --file")
+			"or --missing or --file FILE to use backup files")
+	case c.File == "" && cli.IsTyped(parsed, cli.FlagNamed(parsed.Flags(), "file")) && c.Missing:
+		return errors.New("--file is empty") // an unset variable must not select other backups
 	case !c.Missing && forMissing:
 		return errors.New("--default-policy, --passphrase-file and --as-of require --missing")
 	case c.Missing && c.Force:
 		return errors.New("--missing never overwrites anything, and cannot be combined with --force")
-	case c.File == "" && namesDatabase:
+	case !usesFiles && namesDatabase:
 		return errors.New("--cluster connects to the running installation and cannot be combined with a database flag")
 	case c.File == "" && c.Force:
 		return errors.New("--force requires --file")
-	case c.File != "" && forCluster:
+	case usesFiles && forCluster:
 		return errors.New("--label, --backup and --allow-duplicate-labels require --cluster")
 	case isRepair && (c.PasswordFile != "" || c.DryRun):
 		return errors.New("--password-file and --dry-run require --cluster or --missing")
@@ -48,6 +49,9 @@ func (c *RestoreKeys) Validate(parsed *kong.Context) error {
 		return errors.New("--key is empty") // an unset variable must not select all keys
 	case c.Missing && slices.ContainsFunc(c.Key, func(name string) bool { return strings.Contains(name, "alias/") }):
 		return errors.New("--key requires a key ID or ARN, not an alias; the alias's CreateAlias event has the ID")
+	}
+	if c.File == "" { // choosePlace checks the destination
+		return c.RootKeyFlags.Validate()
 	}
 	return cmp.Or(c.RequireBucket(c.File), c.RootKeyFlags.Validate())
 }
@@ -64,10 +68,10 @@ func (c *RestoreKeys) fromFile(ctx context.Context, env target.Env) error {
 		Report: func(key string, results []installation.RepairedKey) {
 			if len(results) == 0 {
 				_, _ = fmt.Fprintln(env.Stdout, terminal.Visible(key)+": there is no such key")
-				hint = "specify the key ID or ARN; to bring back a deleted key, repeat the command with --missing"
+				hint = "specify the key ID or ARN; to bring back a deleted key: " + c.returnKeys(c.next.file, []string{key})
 			}
 			for _, r := range results {
-				hint = cmp.Or(reportRepair(env, r), hint)
+				hint = cmp.Or(c.reportRepair(env, r), hint)
 			}
 		},
 	})
@@ -85,7 +89,7 @@ func (c *RestoreKeys) fromFile(ctx context.Context, env target.Env) error {
 }
 
 // reportRepair prints the result for a key. It returns a hint if the key is still damaged.
-func reportRepair(env target.Env, r installation.RepairedKey) (hint string) {
+func (c *RestoreKeys) reportRepair(env target.Env, r installation.RepairedKey) (hint string) {
 	say := func(text string) { _, _ = fmt.Fprintln(env.Stdout, terminal.Visible(r.Scope.Key(r.ID)+": "+text)) }
 	if len(r.Damaged) > 0 {
 		say("the backup file cannot restore its " + strings.Join(r.Damaged, ", "))
@@ -104,7 +108,7 @@ func reportRepair(env target.Env, r installation.RepairedKey) (hint string) {
 	if len(r.Unknown) > 0 {
 		say("only the backup has its key material " + shortIDs(r.Unknown) + ", which --missing would add")
 		if !r.Stored {
-			hint = cmp.Or(hint, "to add the key material, repeat the command with --missing --key "+terminal.Command(r.Scope.Key(r.ID)))
+			hint = cmp.Or(hint, "to add the key material: "+c.returnKeys(c.next.file, []string{r.Scope.Key(r.ID)}))
 		}
 	}
 	if r.Unproved {

@@ -1,6 +1,7 @@
 package backups
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,10 +28,16 @@ func (c *RestoreKeys) returnMissing(ctx context.Context, env target.Env) error {
 	}
 
 	job := &backup.KeyReturn{Names: c.Key, DefaultPolicy: c.DefaultPolicy}
-	if err := job.Open(ctx, config); errors.Is(err, backup.ErrNeedsKeys) {
-		return c.explainReading(err)
-	} else if err != nil {
+	if err := job.Open(ctx, config); err != nil {
 		return c.Explain(env, "restoring keys", err)
+	}
+	if job.NeedsKeys != nil && !c.DryRun {
+		return c.requireKeys(job.NeedsKeys)
+	}
+
+	report := returnReport{out: env.Stdout, command: c, job: job}
+	if report.place, err = c.choosePlace(env, job); err != nil {
+		return err
 	}
 
 	i, err := c.ConnectWithSeal(ctx, env, config)
@@ -41,12 +48,8 @@ func (c *RestoreKeys) returnMissing(ctx context.Context, env target.Env) error {
 		return i.Perform(ctx, "restoring keys", operation, in, out)
 	}
 
-	isDirectory := backup.IsDirectory(c.File) // then the choice of a file is announced
-	if err := c.readBackup(ctx, env, job); err != nil {
-		return c.explainReading(err)
-	}
-	if !isDirectory {
-		_, _ = fmt.Fprintf(env.Stderr, "Using the backup from %s.\n", job.Made.UTC().Format(minuteLayout))
+	if err := c.readBackups(ctx, env, &report); err != nil {
+		return c.explainReading(report.place, err)
 	}
 	reportNotes(env, job.Notes)
 
@@ -54,7 +57,10 @@ func (c *RestoreKeys) returnMissing(ctx context.Context, env target.Env) error {
 	if err != nil {
 		return err
 	}
-	report := returnReport{out: env.Stdout, job: job, dryRun: c.DryRun}
+	if job.NeedsKeys != nil && !c.DryRun {
+		return c.requireKeys(job.NeedsKeys)
+	}
+
 	if report.printPlan() && !c.DryRun && cli.IsTerminal(env.Stdin) {
 		if err := env.ConfirmQuestion(ctx, "Add these to the installation?"); err != nil {
 			return err
@@ -69,35 +75,69 @@ func (c *RestoreKeys) returnMissing(ctx context.Context, env target.Env) error {
 	return report.conclude()
 }
 
-func (c *RestoreKeys) readBackup(ctx context.Context, env target.Env, job *backup.KeyReturn) error {
-	source := job.Source(c.File, c.Storage().AsOf(c.AsOfTime()))
+// choosePlace returns the file or directory with the backups.
+func (c *RestoreKeys) choosePlace(env target.Env, job *backup.KeyReturn) (string, error) {
+	place := cmp.Or(c.File, env.Target.BackupDestination(), job.Destination)
+	if place == "" {
+		return "", cli.Hinted(errors.New("the installation has no record of where its backups are"),
+			"specify a backup file, a directory or s3://BUCKET/PREFIX with --file")
+	}
+
+	if c.File == "" && backup.IsFileName(place) {
+		place = backup.DestinationOf(place)
+	}
+	return place, c.RequireBucket(place)
+}
+
+// readBackups sets report.place to the file if it chooses one from a directory.
+func (c *RestoreKeys) readBackups(ctx context.Context, env target.Env, report *returnReport) error {
+	job := report.job
+	isDirectory := backup.IsDirectory(report.place)
+	report.searched = isDirectory && len(c.Key) > 0
+
+	source := job.Source(report.place, c.Storage().AsOf(c.AsOfTime()))
 	source.PassphraseFile = c.PassphraseFile
 
-	return retryMistyped(ctx, env.Env, func(ctx context.Context, typed *secret.Bytes) error {
+	err := retryMistyped(ctx, env.Env, func(ctx context.Context, typed *secret.Bytes) error {
 		from := source
 		from.Typed = typed
 
+		if report.searched {
+			return backupchoice.Search(ctx, env.Env, from, job.Search)
+		}
 		if err := backupchoice.Choose(ctx, env.Env, &from, job.Choice); err != nil {
 			return err
 		}
-		c.File = from.File
+		report.place = from.File
 		return job.Read(ctx, from)
 	})
+
+	switch {
+	case err != nil:
+	case report.searched:
+		_, _ = fmt.Fprintf(env.Stderr, "Backups searched in %s: %s.\n", terminal.Visible(report.place), terminal.Thousands(job.Searched))
+	case !isDirectory: // otherwise the choice was announced
+		_, _ = fmt.Fprintf(env.Stderr, "Using the backup from %s.\n", job.Made.UTC().Format(minuteLayout))
+	}
+	return err
 }
 
-func (c *RestoreKeys) explainReading(err error) error {
+func (c *RestoreKeys) requireKeys(cause error) error {
+	return cli.Hinted(cause, "name each key that should return with --key; to list the missing ones: "+
+		c.returnKeys(c.next.file, nil, "--dry-run"))
+}
+
+func (c *RestoreKeys) explainReading(place string, err error) error {
 	switch {
-	case errors.Is(err, backup.ErrNeedsKeys):
-		return cli.Hinted(err, "name each key that should return with --key KEY-ID")
 	case errors.Is(err, backup.ErrUnrelated):
 		return cli.Hinted(err, "its keys cannot be used here; restore it as a separate installation: "+
-			terminal.Command("keyward", "admin", "restore", c.File, "--data")+" DIR")
+			terminal.Command("keyward", "admin", "restore", place, "--data")+" DIR")
 	case errors.Is(err, rootkey.ErrWrongSeal):
 		return cli.Hinted(err, "if it is a backup of this installation, add --passphrase-file FILE")
 	case errors.Is(err, backup.ErrNoRoom):
 		return cli.Hinted(err, otherDisk)
 	default:
-		return cli.AddHint(err, backup.RestoreHint(c.File, err))
+		return cli.AddHint(err, backup.RestoreHint(place, err))
 	}
 }
 

@@ -2,7 +2,6 @@ package backups
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -10,25 +9,21 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/aws/aws-sdk-go-v2/service/kms/types"
-
 	"keyward/internal/backup"
 	"keyward/internal/base/terminal"
-	"keyward/internal/command/cli"
 	"keyward/internal/services/kms/keys"
-	"keyward/internal/services/kms/life"
 )
 
-const (
-	minuteLayout = "2006-01-02 15:04 UTC"
-	maxOlder     = 5 // keys that are named
-)
+const minuteLayout = "2006-01-02 15:04 UTC"
 
 // returnReport prints the plan and the results of `restore-keys --missing`.
 type returnReport struct {
-	out    io.Writer
-	job    *backup.KeyReturn
-	dryRun bool
+	out     io.Writer
+	command *RestoreKeys
+	job     *backup.KeyReturn
+
+	place    string // the file that was read, or the directory that was searched
+	searched bool
 
 	policies map[string]string // the first key ID for each policy that was printed
 	added    map[string]bool   // the IDs of the keys that the plan adds
@@ -78,6 +73,9 @@ func (r *returnReport) printKeyPlan(c *backup.Candidate) {
 	if plan.NeedsHsmLogin {
 		r.say(1, "its key material returns to the HSMs")
 	}
+	if r.searched {
+		r.printSources(c)
+	}
 	if plan.ValidTo != nil && plan.Changes() {
 		r.say(1, "it stops working on %s, when imported key material expires", plan.ValidTo.UTC().Format(minuteLayout))
 	}
@@ -93,11 +91,40 @@ func (r *returnReport) printKeyPlan(c *backup.Candidate) {
 	for _, name := range plan.AbsentPrincipals {
 		r.say(1, "no access for %s, which does not exist here; a new principal with this name gets none either", name)
 	}
+	if plan.Added && !r.job.DefaultPolicy {
+		r.printLaterChanges(c)
+	}
 	if c.Unverified && plan.Problem == "" {
 		r.say(1, "WARNING: its records in the backup failed their integrity check, so check the details above")
 	}
 	if plan.Problem != "" {
 		r.say(1, "PROBLEM: %s", plan.Problem)
+	}
+}
+
+func (r *returnReport) printSources(c *backup.Candidate) {
+	describe := func(s *backup.Source) string {
+		return fmt.Sprintf("%s (%s)", s.Path, s.Made.UTC().Format(minuteLayout))
+	}
+
+	r.say(1, "from %s", describe(c.Source))
+	for _, d := range c.Donations {
+		r.say(1, "%s from %s", strings.TrimSpace("key material "+shortIDs(d.MaterialIDs)), describe(d.From))
+	}
+}
+
+// printLaterChanges warns of permissions that the key may have lost since its backup.
+func (r *returnReport) printLaterChanges(c *backup.Candidate) {
+	for _, id := range c.RevokedGrants() {
+		r.say(1, "WARNING: grant %.8s was revoked after this backup, and returns", id)
+	}
+	if changed := c.Outcome.Later.PolicyChanged; changed != nil {
+		r.say(1, "WARNING: its policy was replaced on %s, and this backup may have the earlier one",
+			changed.UTC().Format(minuteLayout))
+	}
+	if r.job.PredatesAuditLog(c) {
+		r.say(1, "WARNING: rotations and revocations between this backup and %s could not be checked, "+
+			"because the audit log begins then", r.job.AuditLogSince.UTC().Format(minuteLayout))
 	}
 }
 
@@ -200,87 +227,4 @@ func describeRole(c *backup.Candidate) string {
 	default:
 		return ", and as the primary key"
 	}
-}
-
-// conclude prints what stays in the backup, and the next step. It fails unless all keys work.
-func (r *returnReport) conclude() error {
-	var changed, failed int
-	var disabled *keys.Key
-	older := slices.Clone(r.job.Older)
-
-	for _, c := range r.job.Candidates {
-		switch result := &c.Outcome; {
-		case result.Problem != "":
-			failed++
-		case result.Changes():
-			changed++
-
-			// Other existing keys were disabled on purpose.
-			if result.State == types.KeyStateDisabled && (result.Added || c.Key.Imported()) {
-				disabled = cmp.Or(disabled, c.Key)
-			}
-		}
-
-		switch c.Outcome.Skipped {
-		case life.SkippedAsOlder:
-			older = append(older, c.Key.ARN())
-		case life.SkippedAsDeleted:
-			r.say(0, "%s: skipped, because the key or its key material was deleted here; to return it, add --key", c.Key.ARN())
-		}
-	}
-	r.printOlder(older)
-
-	if r.job.StillDisabled > 0 {
-		r.say(0, "Already here, and still disabled: %s.", backup.NumberOfKeys(r.job.StillDisabled))
-	}
-
-	fully := ""
-	if failed > 0 {
-		fully = " completely"
-	}
-	switch {
-	case r.dryRun:
-		r.say(0, "Nothing was changed. Without --dry-run, %s would be restored%s.", backup.NumberOfKeys(changed), fully)
-	case changed > 0:
-		r.say(0, "Restored %s%s, and tested the key material.", backup.NumberOfKeys(changed), fully)
-	case failed+len(r.job.NotFound) == 0:
-		r.say(0, "Nothing was changed.")
-	}
-	if disabled != nil && !r.dryRun {
-		r.say(0, "Check who can use each disabled key, and then enable it:")
-		r.say(1, "%s", terminal.Command("aws", "kms", "enable-key", "--region", disabled.Scope.Region, "--key-id", disabled.ARN()))
-	}
-	return r.failure(failed)
-}
-
-func (r *returnReport) printOlder(arns []string) {
-	if len(arns) == 0 {
-		return
-	}
-
-	r.say(0, "Skipped %s whose missing parts are older than the restored backup. To return one, add --key:",
-		backup.NumberOfKeys(len(arns)))
-	for n, arn := range arns {
-		if n == maxOlder && !r.dryRun {
-			r.say(1, "… (--dry-run lists all)")
-			return
-		}
-		r.say(1, "%s", arn)
-	}
-}
-
-func (r *returnReport) failure(failed int) error {
-	if missing := r.job.NotFound; len(missing) > 0 {
-		return cli.Hinted(
-			fmt.Errorf("the backup has no key with the ID or ARN %s", terminal.Visible(strings.Join(missing, ", "))),
-			"to find a backup that has it: "+terminal.Command("keyward", "admin", "locate-key", missing[0]),
-		)
-	}
-	if failed > 0 {
-		return cli.Hinted(
-			fmt.Errorf("%s cannot be restored completely", backup.NumberOfKeys(failed)),
-			"correct each problem that is listed above, and repeat the command",
-		)
-	}
-	return nil
 }

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/alecthomas/kong"
+
 	"keyward/internal/api/operation"
 	"keyward/internal/backup"
 	"keyward/internal/base/terminal"
@@ -27,6 +29,8 @@ type WhereCommand struct {
 	ForgetMissingFiles bool `help:"Stop tracking all backup files that are not found on this host, including files on other hosts and unmounted disks. Use this flag only if you have deleted all of those files."`
 	cli.S3Flag
 	target.RootKeyFlags
+
+	next followUp
 }
 
 // Needs implements target.Command.
@@ -57,7 +61,8 @@ type whereabouts struct {
 }
 
 // Run prints the places.
-func (c *WhereCommand) Run(ctx context.Context, env target.Env) error {
+func (c *WhereCommand) Run(ctx context.Context, parsed *kong.Context, env target.Env) error {
+	c.next = newFollowUp(parsed)
 	w, err := c.search(ctx, env)
 	if err != nil {
 		return cli.ExitStatus(env.ReportEarly(c, err))
@@ -110,7 +115,11 @@ func (c *WhereCommand) searchFiles(ctx context.Context, env target.Env, i *targe
 	isRecord := func(p operator.KeyPlace) bool {
 		return p.Kind == operator.PlaceDatabase && (p.ID == c.Key || strings.HasSuffix(p.ID, "/"+c.Key))
 	}
-	if !slices.ContainsFunc(located.Places, isRecord) {
+	search.ReturnFlags = c.next.installation
+	if len(located.DeletedMaterial) > 0 {
+		search.Deleted = located.Query.KmsKeyID
+		search.DeletedMaterial = located.DeletedMaterial
+	} else if !slices.ContainsFunc(located.Places, isRecord) {
 		search.Deleted = c.Key
 	}
 	if c.ForgetMissingFiles {
@@ -152,6 +161,11 @@ func (w whereabouts) text() string {
 	if len(w.Notes) > 0 {
 		parts = append(parts, terminal.VisibleLines(strings.Join(w.Notes, "\n")))
 	}
+	for _, p := range w.Places { // before the commands that remove copies
+		if p.ReturnCommand != "" {
+			parts = append(parts, "To bring the key back, disabled:\n  "+terminal.VisibleLines(p.ReturnCommand))
+		}
+	}
 	for _, section := range []struct {
 		finding operator.Finding
 		heading string
@@ -168,11 +182,6 @@ func (w whereabouts) text() string {
 		}
 		if len(lines) > 1 {
 			parts = append(parts, strings.Join(lines, "\n"))
-		}
-	}
-	for _, p := range w.Places {
-		if p.ReturnCommand != "" {
-			parts = append(parts, "To bring the key back, disabled:\n  "+terminal.VisibleLines(p.ReturnCommand))
 		}
 	}
 	return strings.Join(append(parts, w.conclusion()), "\n\n") + "\n"

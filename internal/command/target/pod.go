@@ -123,6 +123,7 @@ func (p *podTarget) supplyFlags(line CommandLine) {
 }
 
 func (p *podTarget) Config() installation.Config      { return p.installation }
+func (p *podTarget) BackupDestination() string        { return p.Backups }
 func (p *podTarget) SignsAsOwner() bool               { return p.owner != nil }
 func (p *podTarget) MayUseSeal(i *Connection) bool    { return !i.isPersonal() }
 func (p *podTarget) KeepsFiles() bool                 { return false }

@@ -173,6 +173,14 @@ func (t *serviceTarget) Config() installation.Config {
 	return config
 }
 
+// BackupDestination implements Target.
+func (t *serviceTarget) BackupDestination() string {
+	if t.Backup.Err != nil {
+		return ""
+	}
+	return t.backupOptions().To
+}
+
 // SignsAsOwner implements Target.
 func (t *serviceTarget) SignsAsOwner() bool { return t.asOwner }
 

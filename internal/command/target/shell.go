@@ -30,6 +30,7 @@ func (shellTarget) Clients(ctx context.Context, _ Env) (aws.Config, error) {
 
 func (shellTarget) PrepareHSMCLI(context.Context, Env) error { return nil }
 func (shellTarget) Config() installation.Config              { return installation.Config{} }
+func (shellTarget) BackupDestination() string                { return "" }
 func (shellTarget) SignsAsOwner() bool                       { return false }
 func (shellTarget) MayUseSeal(*Connection) bool              { return true }
 func (shellTarget) KeepsFiles() bool                         { return true }

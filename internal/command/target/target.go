@@ -41,6 +41,8 @@ type Target interface {
 	PrepareHSMCLI(ctx context.Context, env Env) error
 	// Config returns the data, the seal and the user of a discovered installation.
 	Config() installation.Config
+	// BackupDestination returns where scheduled backups go, or "" if only the installation knows.
+	BackupDestination() string
 
 	// SignsAsOwner reports whether the command uses the server's seal in place of credentials.
 	SignsAsOwner() bool

@@ -148,12 +148,12 @@ func (s *Service) KeyUses(ctx context.Context, scope arn.Scope, keyID string, fi
 	if all, err = s.config.Store.KeyUses(ctx, scope, keyID, first, last); err != nil {
 		return nil, since, fmt.Errorf("cloudtrail: reading the uses of a key: %w", err)
 	}
-	since, err = s.countedSince(ctx)
+	since, err = s.CompleteSince(ctx)
 	return all, since, err
 }
 
-// countedSince returns the time since which all uses of keys are counted.
-func (s *Service) countedSince(ctx context.Context) (time.Time, error) {
+// CompleteSince returns the time since which History has all changes, and all uses of keys are counted.
+func (s *Service) CompleteSince(ctx context.Context) (time.Time, error) {
 	newest, err := s.config.Store.Unindexed(ctx, 1)
 	if len(newest) > 0 {
 		return newest[0].Last, err

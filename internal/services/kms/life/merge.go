@@ -258,10 +258,7 @@ func (m *merge) copyMaterial(k *keys.Key) (ids []string) {
 			continue
 		}
 
-		if k.Imported() && k.Material.ID == "" { // nothing was ever imported
-			copyRecords(k, m.from)
-		}
-		putMaterial(k, *material)
+		addMaterial(k, m.from, material)
 		ids = append(ids, material.ID)
 	}
 	return ids
@@ -295,8 +292,12 @@ func (m *merge) skipsMaterial(material *keys.MaterialRecord) (why string) {
 	}
 }
 
-// putMaterial fills the record of deleted key material, or adds key material that only decrypts.
-func putMaterial(k *keys.Key, material keys.MaterialRecord) {
+// addMaterial fills the record of deleted key material, or adds key material that only decrypts.
+// material belongs to from.
+func addMaterial(k, from *keys.Key, material *keys.MaterialRecord) {
+	if k.Imported() && k.Material.ID == "" { // nothing was ever imported
+		copyRecords(k, from)
+	}
 	k.Others = slices.Clone(k.Others)
 
 	if own := k.Record(material.ID); own != nil {
@@ -306,8 +307,9 @@ func putMaterial(k *keys.Key, material keys.MaterialRecord) {
 		return
 	}
 
-	material.State = types.KeyMaterialStateNonCurrent
-	k.Others = append(k.Others, material)
+	added := *material
+	added.State = types.KeyMaterialStateNonCurrent
+	k.Others = append(k.Others, added)
 }
 
 // noteLacked sets Lacked.

@@ -1,0 +1,222 @@
+package backups
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+
+	"keyward/internal/backup"
+	"keyward/internal/base/terminal"
+	"keyward/internal/command/cli"
+	"keyward/internal/services/kms/keys"
+	"keyward/internal/services/kms/life"
+)
+
+// Limits on the keys that a summary names.
+const (
+	maxOlder    = 5
+	maxNameable = 20
+)
+
+// conclude prints what stays in the backup, and the next steps. It fails unless all keys work.
+func (r *returnReport) conclude() error {
+	var changed, failed int
+	older := slices.Clone(r.job.Older)
+
+	for _, c := range r.job.Candidates {
+		if c.Outcome.Problem != "" {
+			failed++
+		} else if c.Outcome.Changes() {
+			changed++
+		}
+
+		switch c.Outcome.Skipped {
+		case life.SkippedAsOlder:
+			older = append(older, c.Key.ARN())
+		case life.SkippedAsDeleted:
+			r.say(0, "%s: skipped, because the key or its key material was deleted here. To return it:", c.Key.ARN())
+			r.say(1, "%s", r.command.returnKeys(r.command.next.file, []string{c.Key.ARN()}))
+		}
+	}
+	r.printOlder(older)
+
+	if r.job.StillDisabled > 0 {
+		r.say(0, "Already here, and still disabled: %s.", backup.NumberOfKeys(r.job.StillDisabled))
+	}
+
+	r.printTotal(changed, failed)
+	r.printRemedies()
+	if !r.command.DryRun {
+		r.printRevocations()
+		r.printDisabled()
+	}
+	return r.failure(failed)
+}
+
+func (r *returnReport) printOlder(arns []string) {
+	if len(arns) == 0 {
+		return
+	}
+
+	r.say(0, "Skipped %s whose missing parts are older than the restored backup. To return one, add --key:",
+		backup.NumberOfKeys(len(arns)))
+	for n, arn := range arns {
+		if n == maxOlder && !r.command.DryRun {
+			r.say(1, "… (--dry-run lists all)")
+			return
+		}
+		r.say(1, "%s", arn)
+	}
+}
+
+func (r *returnReport) printTotal(changed, failed int) {
+	fully := ""
+	if failed > 0 {
+		fully = " completely"
+	}
+
+	switch {
+	case r.job.NeedsKeys != nil && changed > 0:
+		r.say(0, "Nothing was changed. keyward %v.", r.job.NeedsKeys)
+		r.say(0, "Remove any key that was deleted on purpose from this command, and then run it:")
+		r.say(1, "%s", r.command.returnKeys(r.command.next.file, r.nameable()))
+	case r.command.DryRun:
+		r.say(0, "Nothing was changed. Without --dry-run, %s would be restored%s.", backup.NumberOfKeys(changed), fully)
+	case changed > 0:
+		r.say(0, "Restored %s%s, and tested the key material.", backup.NumberOfKeys(changed), fully)
+	case failed+len(r.job.NotFound) == 0:
+		r.say(0, "Nothing was changed.")
+	}
+}
+
+// nameable returns the keys that the plan would change, or a placeholder if there are too many.
+func (r *returnReport) nameable() (arns []string) {
+	for _, c := range r.job.Candidates {
+		if c.Outcome.Changes() {
+			arns = append(arns, c.Key.ARN())
+		}
+	}
+
+	if len(arns) > maxNameable {
+		return []string{"KEY,KEY"}
+	}
+	return arns
+}
+
+// printRemedies prints a command for each key whose problem has one. Each command names only its
+// key, because --default-policy would also discard the permissions of all others.
+func (r *returnReport) printRemedies() {
+	for _, c := range r.job.Candidates {
+		key := []string{c.Key.ARN()}
+
+		switch {
+		case c.Outcome.Locked, c.Unverified && c.Outcome.Problem != "" && !r.command.DefaultPolicy:
+			r.say(0, "To return %s with the default policy and no grants:", c.Key.ID)
+			r.say(1, "%s", r.command.returnKeys(r.command.next.file, key, "--default-policy"))
+		case c.Outcome.Incomplete && r.searched:
+			r.say(0, "No backup in %s has the rest of %s. If you have others, specify them with --file.", r.place, c.Key.ID)
+		case c.Outcome.Incomplete:
+			r.say(0, "To search the other backups for the rest of %s:", c.Key.ID)
+			r.say(1, "%s", r.command.returnKeys(r.otherBackups(), key))
+		}
+	}
+}
+
+// otherBackups returns the value of --file for a search after a single file, or "" for the destination.
+func (r *returnReport) otherBackups() string {
+	switch file := r.command.next.file; {
+	case backup.IsDirectory(file):
+		return file
+	case r.job.Destination == "" && file != "":
+		return backup.DestinationOf(file)
+	default:
+		return ""
+	}
+}
+
+// printRevocations prints the commands that repeat the revocations which the backups lacked.
+func (r *returnReport) printRevocations() {
+	for _, c := range r.job.Candidates {
+		revoked := c.RevokedGrants()
+		if len(revoked) > 0 {
+			r.say(0, "WARNING: grants that were revoked after the backup have returned. To revoke them again:")
+		}
+		for _, id := range revoked {
+			r.say(1, "%s", kmsCommand("revoke-grant", c.Key, "--grant-id", id))
+		}
+	}
+}
+
+// formerStates describes the returned keys by their state in the backup.
+var formerStates = []struct {
+	states  []types.KeyState // nil stands for all others
+	heading string
+}{
+	{
+		[]types.KeyState{types.KeyStatePendingDeletion, types.KeyStatePendingReplicaDeletion},
+		"These keys were being deleted. Enable one only if that was a mistake:",
+	},
+	{[]types.KeyState{types.KeyStateDisabled}, "These keys were already disabled. Find out why before you enable one:"},
+	{nil, "These keys were in use. Check who can use each, and then enable it:"},
+}
+
+// printDisabled lists the keys that wait for the operator. One that was out of use gets a command
+// only if the operator has named it.
+func (r *returnReport) printDisabled() {
+	waiting := slices.DeleteFunc(slices.Clone(r.job.Candidates), func(c *backup.Candidate) bool {
+		result := &c.Outcome
+		wasUnusable := result.Added || c.Key.Imported() // other existing keys were disabled on purpose
+		works := result.Problem == "" || result.Incomplete
+
+		return !result.Changes() || !wasUnusable || !works || result.State != types.KeyStateDisabled
+	})
+
+	for _, group := range formerStates {
+		isFirst := true
+
+		waiting = slices.DeleteFunc(waiting, func(c *backup.Candidate) bool {
+			if group.states != nil && !slices.Contains(group.states, c.Key.State) {
+				return false
+			}
+			if isFirst {
+				r.say(0, "%s", group.heading)
+				isFirst = false
+			}
+
+			if group.states == nil || len(r.job.Names) > 0 {
+				r.say(1, "%s", kmsCommand("enable-key", c.Key))
+			} else {
+				r.say(1, "%s", c.Key.ARN())
+			}
+			return true
+		})
+	}
+}
+
+func kmsCommand(name string, k *keys.Key, flags ...string) string {
+	return terminal.Command(append([]string{"aws", "kms", name, "--region", k.Scope.Region, "--key-id", k.ARN()}, flags...)...)
+}
+
+func (r *returnReport) failure(failed int) error {
+	if missing := r.job.NotFound; len(missing) > 0 {
+		problem := fmt.Errorf("found no key with the ID or ARN %s in %s",
+			terminal.Visible(strings.Join(missing, ", ")), terminal.Visible(r.place))
+
+		if r.searched {
+			return cli.Hinted(problem, "check the ID, or specify other backups with --file; "+
+				"to search earlier destinations and deleted files in a bucket: "+r.command.next.locateKey(missing[0]))
+		}
+		return cli.Hinted(problem, "to search the other backups: "+
+			r.command.returnKeys(r.otherBackups(), missing))
+	}
+
+	if failed > 0 {
+		return cli.Hinted(
+			fmt.Errorf("%s cannot be restored completely", backup.NumberOfKeys(failed)),
+			"correct each problem that is listed above, and repeat the command",
+		)
+	}
+	return nil
+}
