@@ -122,7 +122,7 @@ var EndingKinds = map[string]EndingKind{
 	},
 	"key-deletion": { // the notice exceeds the longest waiting period
 		Notice: 3 * fortnight, Needs: "kms:ListKeys", Moves: true, Remark: true,
-		Fails:  "Data encrypted with the key becomes permanently unrecoverable.",
+		Fails:  "The key can no longer decrypt its data, and only a backup can bring it back.",
 		Advice: "If the key is still needed, run aws kms cancel-key-deletion and aws kms enable-key.",
 	},
 }

@@ -254,6 +254,7 @@ export const actions = [
   "keyward:RevokeSessions",
   "keyward:RotateRootKey",
   "keyward:TestKeyStore",
+  "keyward:TraceCiphertext",
   "kms:CancelKeyDeletion",
   "kms:ConnectCustomKeyStore",
   "kms:CreateAlias",

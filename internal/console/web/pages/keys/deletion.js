@@ -24,8 +24,9 @@ export function ScheduleDeletion({ ids, onClose }) {
       why=${confirmed ? '' : 'Select the confirmation checkbox first.'}>
       <${KeyNames} ids=${ids} />
       <${RecentUse} ids=${ids} />
-      <${Notice} is="atRisk" title="Data encrypted with a deleted key is permanently unrecoverable">
+      <${Notice} is="atRisk" title="A deleted key can no longer decrypt its data">
         A key stops working as soon as you schedule its deletion, and is deleted after the waiting period.
+        After that, only a backup of the installation can bring it back, and backups expire.
         If you are not sure, disable the key instead.
       <//>
       <${Grace} />

@@ -26,7 +26,7 @@ function StateNotice({ metadata: { KeyId, KeyState, DeletionDate, CustomKeyStore
     case 'Unavailable': return html`<${Unavailable} id=${KeyId} store=${CustomKeyStoreId} onRestore=${onRestore} />`
     case 'PendingDeletion': return html`
       <${Notice} is="atRisk" title=${`This key will be deleted ${fromNow(DeletionDate, now())}`}>
-        You can cancel the deletion until <${Time} at=${DeletionDate} />. After that, data encrypted with this key is permanently unrecoverable.
+        You can cancel the deletion until <${Time} at=${DeletionDate} />. After that, only a backup of the installation can bring the key back.
       <//>`
     case 'PendingReplicaDeletion': return html`
       <${Notice} is="atRisk" title="This key will be deleted after its replica keys">The waiting period begins when the last replica key is deleted.<//>`
