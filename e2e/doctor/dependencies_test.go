@@ -48,9 +48,9 @@ keyward clock advance 100d`, "")
 	encrypt(t, c.Config(), "1234abcd-12ab-34cd-56ef-1234567890ab", "a", 1, "NotFoundException")
 	c.expect(t, 0, nil, nil, "rejected:", "NotFoundException")
 
-	explanation := []string{key + " was deleted on", "user/guard scheduled", "predates the deletion", "admin locate-key", "--missing"}
+	explanation := []string{key + " was deleted on", "user/guard scheduled", "should have it", "restore-keys --missing --key"}
 	c.expect(t, 1, nil, []string{"--key", key}, explanation...)
-	c.expect(t, 1, nil, []string{"--key", newer}, "no record of a backup file")
+	c.expect(t, 1, nil, []string{"--key", newer}, "no record of a backup")
 
 	// The doctor runs repeatedly, so it must not start a search of every HSM and cluster backup.
 	lookups := c.Shell(dir, `aws cloudtrail lookup-events --query 'Events[].CloudTrailEvent' --output text \

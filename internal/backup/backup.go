@@ -374,7 +374,9 @@ func (w *writer) register(ctx context.Context) (begun operator.BeginBackupOutput
 		return begun, err
 	}
 
-	err = w.Call(ctx, "BeginBackup", &operator.BeginBackupInput{FileId: aws.String(rand.Text()), Place: &w.place, Machine: &machine}, &begun)
+	err = w.Call(ctx, "BeginBackup", &operator.BeginBackupInput{
+		FileId: aws.String(rand.Text()), Place: &w.place, Machine: &machine, Keep: new(int64(w.Keep)),
+	}, &begun)
 	w.record.ID = aws.ToString(begun.FileId)
 	return begun, err
 }

@@ -55,6 +55,7 @@
 //	restorekeys.go RestoreKeys: the repair of single keys
 //	strandedkeys.go KeyReturn: the keys in a file that an installation lacks
 //	candidates.go their records and key material
+//	keysearch.go  combining several backups of a key
 //	returnkeys.go sending them to the installation
 //	search.go    SearchFiles: the files that contain a key
 //	searchversions.go the same for earlier versions in a bucket

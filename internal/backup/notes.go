@@ -15,7 +15,7 @@ import (
 const UndoneByRestore = `A restore undoes every change since the backup:
   - Keys that were disabled, scheduled for deletion or deleted return to their earlier state, as does deleted imported key material.
   - Keys and key material that were created or rotated since then are missing, unless you add them from a later backup with
-    keyward admin restore-keys --file FILE --missing.
+    keyward admin restore-keys --missing.
   - Access keys, grants and permissions that were revoked are valid again.
   - HSM users, passwords and keys revert to the time of the backup.
   - Seals that were removed can still unlock the backup, and seals that were added are missing.

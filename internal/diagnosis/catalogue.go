@@ -103,8 +103,10 @@ var Catalogue = []Kind{
 	{keyFailsID, SeverityBroken, LinkKey, guideFailing, "key-refused.md", keyFails, nil},
 	{"calls-refused", SeverityBroken, LinkKeys, guideStates, "key-refused.md", callsRefused, nil},
 	{"calls-deleted-key", SeverityBroken, LinkCalls, guideStates, "key-refused.md", deletedKeysInUse, nil},
+	{"calls-missing-material", SeverityBroken, LinkKeys, guideStates, "key-refused.md", missingMaterial, nil},
 
 	{"calls-deleted-key-unverified", SeverityAtRisk, LinkCalls, guideStates, "key-refused.md", deletedKeysPossiblyInUse, nil},
+	{"calls-missing-key", SeverityAtRisk, LinkCalls, guideStates, "key-refused.md", missingKeys, nil},
 	{"calls-denied", SeverityAtRisk, LinkKeys, guidePermissions, "key-refused.md", callsDenied, nil},
 	{"calls-inactive-key", SeverityAtRisk, LinkCalls, guidePermissions, "key-refused.md", inactiveAccessKeys, nil},
 	{"calls-alias", SeverityAtRisk, LinkCalls, guidePermissions, "key-refused.md", changedAliases, nil},

@@ -42,6 +42,14 @@ var signs = map[string]func(*testing.T, *diagnosis.Facts){
 
 	"calls-deleted-key":            callToDeletedKey("app"),
 	"calls-deleted-key-unverified": callToDeletedKey("another app"),
+	"calls-missing-key": func(t *testing.T, f *diagnosis.Facts) {
+		callToDeletedKey("app")(t, f)
+		f.DeletedKeys[0].Deleted = time.Time{}
+	},
+	"calls-missing-material": func(t *testing.T, f *diagnosis.Facts) {
+		failedCall(kmstypes.KeyStateEnabled, "InvalidCiphertextException", "")(t, f)
+		f.Failing[0].Uses[0].LacksMaterial = true
+	},
 	"hsm-unresponsive": func(_ *testing.T, f *diagnosis.Facts) {
 		f.Stores[0].FullLog.Missing = &diagnosis.Missing{Code: "HsmUnavailableException", Why: "…"}
 	},

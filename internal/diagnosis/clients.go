@@ -83,16 +83,18 @@ var failureStates = []string{StateBroken, StateAtRisk, StateRefused, StateEnded}
 
 // outcomes has the state of failures with each cause, and the sentence that explains it.
 var outcomes = map[cause]struct{ state, text string }{
-	ended:       {StateEnded, "Later calls succeeded, or the cause is no longer present."},
-	ownFault:    {StateRefused, "No server-side problem was found."},
-	keyState:    {StateBroken, ""},
-	lostRights:  {StateAtRisk, ""},
-	storeFault:  {StateBroken, "The cause is a key store problem."},
-	noSessions:  {StateAtRisk, "All HSM sessions were in use."},
-	cutOff:      {StateAtRisk, ""},
-	neverUsed:   {StateRefused, "The key was deleted, and these callers never used it."},
-	unknownUse:  {StateAtRisk, "It is unknown whether these callers ever used the key."},
-	unexplained: {StateAtRisk, ""},
+	ended:        {StateEnded, "Later calls succeeded, or the cause is no longer present."},
+	ownFault:     {StateRefused, "No server-side problem was found."},
+	keyState:     {StateBroken, ""},
+	lostRights:   {StateAtRisk, ""},
+	storeFault:   {StateBroken, "The cause is a key store problem."},
+	noSessions:   {StateAtRisk, "All HSM sessions were in use."},
+	cutOff:       {StateAtRisk, ""},
+	neverUsed:    {StateRefused, "The key was deleted, and these callers never used it."},
+	unknownUse:   {StateAtRisk, "It is unknown whether these callers ever used the key."},
+	missingKey:   {StateAtRisk, "The key is missing from the installation."},
+	lostMaterial: {StateBroken, ""},
+	unexplained:  {StateAtRisk, ""},
 }
 
 // summarize makes one entry of the streaks that have the same error and cause.
@@ -157,7 +159,7 @@ func caller(principal string) string {
 func (c *chain) withCause(wanted cause) iter.Seq2[*FailingKey, []*streak] {
 	return func(yield func(*FailingKey, []*streak) bool) {
 		for n := range c.Failing {
-			k := &c.Failing[n]
+			k := c.withoutDeletedKeyCalls(c.Failing[n])
 			if k.store() != c.id() {
 				continue
 			}

@@ -10,9 +10,12 @@ import (
 // Cutoff is an access key, alias or role whose change keeps clients from their KMS keys. One of the three is set.
 type Cutoff struct {
 	AccessKey, Alias string
-	Role             string        // its ARN; all Calls then have the same principal
-	Calls            []Event       // that failed in the FailureWindow, newest first; at least one
-	Changes          Fact[[]Event] // newest first; for a role, those since the caller last assumed it
+	// ReturnedKey is the ARN of the key whose data Calls decrypt, if it has returned from a backup
+	// without Alias.
+	ReturnedKey string
+	Role        string        // its ARN; all Calls then have the same principal
+	Calls       []Event       // that failed in the FailureWindow, newest first; at least one
+	Changes     Fact[[]Event] // newest first; for a role, those since the caller last assumed it
 }
 
 // Removal returns the last change that took the alias from a key, or nil.
@@ -83,6 +86,15 @@ func inactiveAccessKeys(c *chain) (all []found) {
 // changedAliases finds clients whose calls fail since their alias was moved or deleted.
 func changedAliases(c *chain) (all []found) {
 	for _, o := range c.Cutoffs {
+		if c.storeless() && o.ReturnedKey != "" {
+			all = append(all, found{
+				sentence: fmt.Sprintf("Clients use %s to decrypt data of %s, which has returned from a backup.",
+					o.Alias, keyID(o.ReturnedKey)),
+				evidence: []Evidence{(&streak{Event: o.Calls[0]}).evidence()},
+				needs:    needs{steps: []Step{passARNStep(o.Alias, o.ReturnedKey)}},
+			})
+		}
+
 		removal := o.Removal()
 		if !c.storeless() || removal == nil {
 			continue

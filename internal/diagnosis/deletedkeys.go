@@ -3,14 +3,12 @@ package diagnosis
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
-
-	"keyward/internal/base/terminal"
 )
 
 // DeletedKey is a KMS key that clients still call, or that the operator asked about. Both
-// DescribeKey and the audit log confirm its deletion.
+// DescribeKey and the audit log confirm its deletion, unless Deleted is zero. keyward has then
+// confirmed that it issued a ciphertext of the key, and that no account has the key.
 type DeletedKey struct {
 	ARN       string
 	Deleted   time.Time
@@ -18,6 +16,9 @@ type DeletedKey struct {
 	Scheduled *Event    // the last ScheduleKeyDeletion, or nil
 	Calls     []Event   // that failed in the FailureWindow, newest first
 	Files     Fact[[]BackupFile]
+
+	// ReusedAlias is an alias in Calls that now belongs to another key, or "".
+	ReusedAlias string
 
 	// Users are the principals that are known to have been allowed to use the key.
 	Users []string
@@ -29,6 +30,8 @@ type DeletedKey struct {
 // key, so its error is the same for a client of the key and for a caller without permissions.
 func (k *DeletedKey) judge(principal string) cause {
 	switch {
+	case k.Deleted.IsZero():
+		return missingKey
 	case slices.Contains(k.Users, principal):
 		return keyState
 	case k.AllUsers:
@@ -41,7 +44,7 @@ func (k *DeletedKey) judge(principal string) cause {
 // worstCall returns the most serious cause among Calls, with its newest call. A key without calls is
 // the subject of the diagnosis, and counts as needed.
 func (k *DeletedKey) worstCall() (cause, *Event) {
-	for _, wanted := range []cause{keyState, unknownUse, neverUsed} {
+	for _, wanted := range []cause{missingKey, keyState, unknownUse, neverUsed} {
 		for _, call := range k.Calls {
 			if k.judge(call.Principal) == wanted {
 				return wanted, &call
@@ -49,13 +52,6 @@ func (k *DeletedKey) worstCall() (cause, *Event) {
 		}
 	}
 	return keyState, nil
-}
-
-// BackupFile is the installation's record of a file that `keyward admin backup` wrote.
-type BackupFile struct {
-	Place   string // the file or its directory
-	Begun   time.Time
-	Removed bool
 }
 
 func (k *DeletedKey) summarize(now time.Time) []FailedCalls {
@@ -114,44 +110,20 @@ func (c *chain) deletedKeys(wanted cause) (all []found) {
 	return all
 }
 
-// ReturnKeysCommand returns the words of the command that adds a backup's keys to a running installation.
-func ReturnKeysCommand(file string, flags ...string) []string {
-	return append([]string{"keyward", "admin", "restore-keys", "--file", file, "--missing"}, flags...)
-}
-
 // recovery returns the steps that bring the key back, if that is possible.
 func (k *DeletedKey) recovery() []Step {
-	if !k.Files.Known() && k.Files.Missing == nil { // AWS
+	if !k.Files.exists() { // AWS
 		return []Step{{Purpose: "A deleted KMS key cannot be restored, not even from a cluster backup. " +
 			"Only a related multi-Region key can still decrypt its ciphertexts."}}
 	}
 
-	text := "keyward has no record of a backup file that was created while the key existed. Data encrypted with the " +
-		"key is unrecoverable unless you have a backup file, a database backup or a related multi-Region key."
-	if file := k.newestFile(); file != nil {
-		text = fmt.Sprintf("The backup file of %s (%s) predates the deletion and may contain the key.",
-			date(file.Begun), file.Place)
-	} else if k.Files.Missing != nil {
-		text = "Only a backup from before the deletion can recover the key. " +
-			"Backup files were not checked: " + strings.TrimSuffix(k.Files.Missing.Why, ".") + "."
-	}
-
-	return []Step{sealStep(text+" Search for remaining copies of the key.", "locate-key", k.ARN), {
-		Purpose: "Bring the key back from a backup file that contains it. Replace FILE with that file's path.",
-		Cost:    "The key returns disabled, with its former policy and grants. Other keys are not affected.",
-		Command: terminal.Command(ReturnKeysCommand("FILE", "--key", k.ARN)...),
-	}}
+	purpose := "Otherwise, bring the key back. " + backupOutlook(k.Files, k.Created, k.Deleted)
+	return append([]Step{returnStep(purpose, k.ARN), enableStep(k.ARN)}, k.aliasSteps()...)
 }
 
-// newestFile returns the newest backup file from the key's lifetime, or nil.
-func (k *DeletedKey) newestFile() (newest *BackupFile) {
-	created := k.Created.Truncate(time.Second) // the precision of Begun
-
-	for _, file := range k.Files.Value {
-		suitable := !file.Removed && !file.Begun.Before(created) && file.Begun.Before(k.Deleted)
-		if suitable && (newest == nil || file.Begun.After(newest.Begun)) {
-			newest = &file
-		}
+func (k *DeletedKey) aliasSteps() []Step {
+	if k.ReusedAlias == "" {
+		return nil
 	}
-	return newest
+	return []Step{passARNStep(k.ReusedAlias, k.ARN)}
 }

@@ -107,6 +107,9 @@ func (m *Missing) UnknownCode() string {
 // Known reports whether the value is known.
 func (f Fact[T]) Known() bool { return f.Missing == nil && f.Source != "" }
 
+// exists reports whether the server has such a fact, even if it could not be read.
+func (f Fact[T]) exists() bool { return f.Known() || f.Missing != nil }
+
 // evidence returns the fact as evidence for a finding.
 func (f Fact[T]) evidence(text string) Evidence { return newEvidence(f.Source, f.At, text) }
 
@@ -172,6 +175,8 @@ type Key struct {
 	Read     time.Time
 	// Changes are the successful StateChanges of a Withdrawn key, or the repairs of another key's store, newest first.
 	Changes Fact[[]Event]
+	// Files are read if the key is PendingImport.
+	Files Fact[[]BackupFile]
 	// Denied is the message of KMS if the caller may not encrypt with the key.
 	Denied string
 	// Use is the result of using the key: nil if it succeeded.
@@ -281,7 +286,11 @@ type Event struct {
 	ErrorMessage string
 	Key          string // the ARN of the KMS key that the event is about
 	FormerKey    string // the ARN of the KMS key from which the event took an alias
-	Cluster      string // the ID of the store's cluster, in events about a key store
+	// CiphertextKey is the ARN of the account's key that made a ciphertext, if the call named another.
+	CiphertextKey string
+	// LacksMaterial is set if the key made the ciphertext, but no longer has that key material.
+	LacksMaterial bool
+	Cluster       string // the ID of the store's cluster, in events about a key store
 	// Orphaned is set in a DeleteKey event if KMS could not delete the key's material from the cluster.
 	Orphaned bool
 }

@@ -26,6 +26,8 @@ type FailingKey struct {
 	Whole  bool     // the trail has no other uses
 	Counts []Count  // of yesterday and today; only keyward has them
 	Rights []Rights // of refused callers
+	// Returns are the key's MaterialReturns, newest first. They are read if a call lacked key material.
+	Returns Fact[[]Event]
 }
 
 // Count counts a principal's calls of an operation on a day.
@@ -91,15 +93,17 @@ type streak struct {
 type cause int
 
 const (
-	ended      cause = iota
-	ownFault         // the caller's request is wrong, or the caller never had the permission
-	keyState         // the key is disabled, or the like
-	lostRights       // the caller had the permission
-	storeFault       // the key store has a finding that explains it
-	noSessions       // sessionsExhausted reports it
-	cutOff           // an access key, alias or role was changed
-	neverUsed        // the key is deleted, and the caller never used it
-	unknownUse       // the key is deleted, and the caller may have used it
+	ended        cause = iota
+	ownFault           // the caller's request is wrong, or the caller never had the permission
+	keyState           // the key is disabled, or the like
+	lostRights         // the caller had the permission
+	storeFault         // the key store has a finding that explains it
+	noSessions         // sessionsExhausted reports it
+	cutOff             // an access key, alias or role was changed
+	neverUsed          // the key is deleted, and the caller never used it
+	unknownUse         // the key is deleted, and the caller may have used it
+	missingKey         // the key is gone, and no deletion is on record
+	lostMaterial       // the key lacks the key material of the ciphertext
 	unexplained
 )
 
@@ -120,7 +124,8 @@ func (k *FailingKey) streaks(now time.Time) (all []*streak) {
 			continue
 		}
 		at := slices.IndexFunc(all, func(s *streak) bool {
-			return s.Principal == e.Principal && s.Name == e.Name && s.ErrorCode == e.ErrorCode && s.success == nil
+			return s.Principal == e.Principal && s.Name == e.Name && s.ErrorCode == e.ErrorCode && s.success == nil &&
+				s.LacksMaterial == e.LacksMaterial
 		})
 		if at >= 0 {
 			all[at].first, all[at].count = e.Time, all[at].count+1
@@ -158,6 +163,10 @@ func (k *FailingKey) judge(s *streak, broken bool) cause {
 	inStore := k.Metadata.CustomKeyStoreId != nil
 	withdrawn := s.ErrorCode == "DisabledException" || strings.Contains(s.ErrorMessage, k.ARN+" is pending")
 	switch {
+	case s.LacksMaterial && len(k.Returns.Value) > 0 && !k.Returns.Value[0].Time.Before(s.Time):
+		return ended
+	case s.LacksMaterial: // other ciphertexts of the key keep working
+		return lostMaterial
 	case s.recovered:
 		return ended
 	case s.Denied():

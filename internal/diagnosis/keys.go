@@ -114,6 +114,9 @@ func (k *Key) withdrawal() found {
 	f.blame(act{text: authors}, k.Changes)
 	step.Purpose += " " + authors
 	f.needs.steps = []Step{step}
+	if k.Metadata.KeyState == kmstypes.KeyStatePendingImport {
+		f.needs.steps = append(f.needs.steps, k.importedMaterialSteps()...)
+	}
 	return f
 }
 

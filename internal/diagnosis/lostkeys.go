@@ -28,7 +28,7 @@ type Fork struct {
 }
 
 // insertsKeys reports whether the server is a keyward that can insert keys from backups into a running cluster.
-func (c *chain) insertsKeys() bool { return c.Lost.Known() || c.Lost.Missing != nil }
+func (c *chain) insertsKeys() bool { return c.Lost.exists() }
 
 // insertMaterial completes the finding about KMS keys without material. The store stays connected, and its other keys go on working.
 func (c *chain) insertMaterial(f *found, ids []string) {

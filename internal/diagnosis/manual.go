@@ -30,6 +30,8 @@ const (
 	ManualExternalKey = troubleshooting + "xks.md#an-external-key-fails"
 )
 
+const manualLostKeys = "docs/operations/restore-keys.md"
+
 // manualSections maps the ID of each Kind in the Catalogue to its repair.
 var manualSections = map[string]string{
 	"key-denied":           troubleshooting + "request-errors.md#accessdeniedexception",
@@ -43,9 +45,11 @@ var manualSections = map[string]string{
 	"calls-inactive-key":   troubleshooting + "request-errors.md#authentication-errors",
 	"calls-alias":          troubleshooting + "request-errors.md#notfoundexception",
 	"calls-role":           troubleshooting + "doctor.md#failed-requests",
-	"calls-deleted-key":    troubleshooting + "doctor.md#deleted-kms-keys",
 
-	"calls-deleted-key-unverified": troubleshooting + "doctor.md#deleted-kms-keys",
+	"calls-deleted-key":            manualLostKeys + "#recover-a-deleted-key",
+	"calls-deleted-key-unverified": manualLostKeys + "#recover-a-deleted-key",
+	"calls-missing-key":            manualLostKeys + "#recover-keys-that-a-restore-left-behind",
+	"calls-missing-material":       manualLostKeys + "#recover-keys-that-a-restore-left-behind",
 
 	"disconnected":   ManualNotConnected,
 	"reconnect":      ManualNotConnected,

@@ -53,6 +53,7 @@ type BackupFile struct {
 	Place   string    `json:",omitempty"` // the file, or its directory
 	Machine string    `json:",omitempty"`
 	Begun   time.Time `json:",omitzero"`
+	Keep    *int64    `json:",omitempty"` // see BeginBackupInput
 	// Removed files keep their Place only if no other file has it, so that the place is still searched.
 	Removed bool `json:",omitempty"`
 }

@@ -223,7 +223,7 @@ type keyPast struct {
 // maxPast is the number of a key's newest changes that readPast reads.
 const maxPast = 1000
 
-func (s *keySearch) readPast(ctx context.Context, scope arn.Scope, id string) (past keyPast, err error) {
+func (s *KeyService) readPast(ctx context.Context, scope arn.Scope, id string) (past keyPast, err error) {
 	events, _, err := s.Trail.History(ctx, cloudtrail.History{Scope: scope, Resources: []string{id}, Limit: maxPast})
 	for _, e := range slices.Backward(events) {
 		var r struct {

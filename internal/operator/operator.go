@@ -233,6 +233,8 @@ type Trail interface {
 	Find(ctx context.Context, f cloudtrail.Filter) (cloudtrail.Found, error)
 	// Minutes returns the cryptographic calls by minute, and until when the counts may be too low.
 	Minutes(ctx context.Context, scope arn.Scope, last int64) (all []cloudtrail.Minute, uncounted time.Time, err error)
+	// OtherRegions returns the account's Regions, except that of the scope.
+	OtherRegions(ctx context.Context, scope arn.Scope) ([]string, error)
 	// FailuresInOtherRegions returns the latest failed calls in each of the account's other Regions.
 	FailuresInOtherRegions(ctx context.Context, scope arn.Scope, first, last int64) (map[string]*cloudtrail.Failures, error)
 	// KeyUses returns who used a key from one day to another, and since when uses are counted.
@@ -328,6 +330,7 @@ func (g *Groups) table() []operation.Row {
 		inAccount(g.HSMs.likeListMachines(operation.Read("ListHsmMachines", g.HSMs.listHsmMachines))),
 		operation.Read("ListCopies", g.HSMs.listCopies, "BackupId"),
 		setCurrent(operation.Read("LocateKey", g.Keys.locateKey, "KeyId", "Label", "OnlyFiles")),
+		setCurrent(operation.Read("TraceCiphertext", g.Keys.traceCiphertext)),
 		setCurrent(operation.Write("ReturnKeys", g.Keys.returnKeys, "DryRun", "Username")),
 		operation.Write("ForgetBackupFiles", g.Installation.forgetBackupFiles, "FileIds"),
 		operation.Write("PurgeDeletedKeys", g.Keys.purgeDeletedKeys),

@@ -86,6 +86,8 @@ type BeginBackupInput struct {
 	FileId *string
 	// Place is the absolute path of the file or of its directory, on the machine with the name Machine, or an s3:// URL.
 	Place, Machine *string
+	// Keep is the value of --keep, from which the doctor estimates how long a deleted key stays in backups.
+	Keep *int64
 	// Damage describes the records that the backup could not open, and DamagedKeys has the ARNs of the keys among them, separated by spaces.
 	// With them, Place is the newest complete file.
 	// They are not in EndBackupInput, because earlier releases would ignore them and count the file as the last backup.

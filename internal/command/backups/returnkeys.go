@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 
 	"keyward/internal/backup"
 	"keyward/internal/base/rootkey"
@@ -15,6 +16,7 @@ import (
 	"keyward/internal/command/hsmadmin"
 	"keyward/internal/command/target"
 	"keyward/internal/operator"
+	"keyward/internal/storage/bucket"
 )
 
 // returnMissing is `keyward admin restore-keys --missing`.
@@ -129,6 +131,9 @@ func (c *RestoreKeys) requireKeys(cause error) error {
 
 func (c *RestoreKeys) explainReading(place string, err error) error {
 	switch {
+	case c.File == "" && errors.Is(err, fs.ErrNotExist) && !bucket.IsURL(place) && !cli.Exists(place):
+		return cli.Hinted(fmt.Errorf("reading the backup destination: %w", err),
+			"mount it, run the command on the host that makes the backups, or specify other backups with --file")
 	case errors.Is(err, backup.ErrUnrelated):
 		return cli.Hinted(err, "its keys cannot be used here; restore it as a separate installation: "+
 			terminal.Command("keyward", "admin", "restore", place, "--data")+" DIR")

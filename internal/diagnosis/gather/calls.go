@@ -42,6 +42,9 @@ type search struct {
 	failing    bool // a cryptographic call has failed in the FailureWindow
 	// otherRegions is nil if the endpoint does not report them.
 	otherRegions []failingRegion
+
+	traced      map[string]diagnosis.Fact[tracedKey] // by record.keyIDHash
+	missingKeys []string                             // the ARNs that TraceCiphertext has confirmed
 }
 
 // failingRegion is diagnosis.FailingRegion with the member names of GetActivity.
@@ -54,6 +57,7 @@ type failingRegion struct {
 // readCalls reads the failed calls of the last minutes.
 func (g *gatherer) readCalls(ctx context.Context, f *diagnosis.Facts, store string, key *diagnosis.Key) {
 	s := &search{gatherer: g, store: store, sample: slices.Clone(g.events.Value)}
+	s.traced = make(map[string]diagnosis.Fact[tracedKey])
 	if key != nil {
 		s.key = aws.ToString(key.Metadata.Arn)
 	}
@@ -80,7 +84,7 @@ func (g *gatherer) readCalls(ctx context.Context, f *diagnosis.Facts, store stri
 		// The counts of keys do not include calls whose key was not found.
 		failed = read(ctx, "keyward:FindEvents", s.findFailures)
 		for _, r := range failed.Value {
-			if r.Key == "" || r.ErrorCode == "NotFoundException" {
+			if r.Key == "" || r.ErrorCode == "NotFoundException" || r.keyIDHash != "" || r.LacksMaterial {
 				s.sample = append(s.sample, r)
 			}
 		}

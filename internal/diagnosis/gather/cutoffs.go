@@ -27,7 +27,11 @@ func (s *search) readCutoffs(ctx context.Context, scope arn.Scope, failed diagno
 		all = append(all, diagnosis.Cutoff{AccessKey: id, Calls: calls, Changes: s.readAccessKeyChanges(ctx, id)})
 	}
 	for alias, calls := range s.group(failed.Value, func(r *record) string { return aliasOf(r, scope) }) {
-		all = append(all, s.followAlias(ctx, alias, calls))
+		cutoff, isReused := s.reusedAlias(ctx, alias, calls)
+		if !isReused {
+			cutoff = s.followAlias(ctx, alias, calls)
+		}
+		all = append(all, cutoff)
 	}
 	slices.SortFunc(all, func(a, b diagnosis.Cutoff) int { return strings.Compare(a.AccessKey+a.Alias, b.AccessKey+b.Alias) })
 	return slices.DeleteFunc(all, func(o diagnosis.Cutoff) bool { return len(o.Calls) == 0 })

@@ -34,6 +34,9 @@ func (s *search) readDeletedKeys(ctx context.Context, scope arn.Scope) (all []di
 
 	for _, name := range slices.Sorted(maps.Keys(callsByName)) {
 		key := s.deletedKey(ctx, scope, name)
+		if key == nil && slices.Contains(s.missingKeys, name) {
+			key = &diagnosis.DeletedKey{ARN: name}
+		}
 		if key == nil {
 			continue
 		}
@@ -48,23 +51,40 @@ func (s *search) readDeletedKeys(ctx context.Context, scope arn.Scope) (all []di
 	}
 
 	for i := range all {
-		s.readFormerUsers(ctx, &all[i])
+		if !all[i].Deleted.IsZero() {
+			s.readFormerUsers(ctx, &all[i])
+		}
+		all[i].ReusedAlias = aliasOfOtherKey(all[i], scope)
 	}
 	return all
 }
 
+// aliasOfOtherKey returns an alias with which a call for a missing key has reached another key, or "".
+func aliasOfOtherKey(missing diagnosis.DeletedKey, scope arn.Scope) string {
+	for _, call := range missing.Calls {
+		alias := aliasOf(&record{Event: call}, scope)
+		isOfSource := call.Name == "Decrypt" || strings.Contains(call.Request, `"sourceKeyId"`)
+
+		if alias != "" && isOfSource && call.Key != "" && call.Key != missing.ARN {
+			return alias
+		}
+	}
+	return ""
+}
+
 // missingKeyOf returns the key ARN or alias that a cryptographic call did not find, or "".
-func (g *gatherer) missingKeyOf(ctx context.Context, r *record, scope arn.Scope) string {
-	switch {
-	case !isUse(&r.Event) || !r.FailedLately(g.now):
-		return ""
-	case r.keyIDHash != "":
-		return g.deletedKeyWithHash(ctx, r.keyIDHash)
-	case r.ErrorCode == "NotFoundException":
-		return cmp.Or(keyInMessage.FindString(r.ErrorMessage), aliasOf(r, scope))
-	default:
+func (s *search) missingKeyOf(ctx context.Context, r *record, scope arn.Scope) (name string) {
+	if !isUse(&r.Event) || !r.FailedLately(s.now) {
 		return ""
 	}
+
+	if r.keyIDHash != "" {
+		name = s.keyOfCiphertext(ctx, r, scope)
+	}
+	if r.ErrorCode == "NotFoundException" {
+		name = cmp.Or(name, keyInMessage.FindString(r.ErrorMessage), aliasOf(r, scope))
+	}
+	return name
 }
 
 // deletedKeyWithHash returns the ARN of the recently deleted key whose ID has the hash, or "".
@@ -120,15 +140,7 @@ func (g *gatherer) deletedKey(ctx context.Context, scope arn.Scope, name string)
 		return nil
 	}
 
-	type output struct{ Files []diagnosis.BackupFile }
-	in := struct {
-		KeyId     string
-		OnlyFiles bool
-	}{key.ARN, true}
-	located := callKeyward[output](ctx, g, "LocateKey", &in)
-	if !unsupported(located) {
-		key.Files = derive(located, located.Value.Files)
-	}
+	key.Files = g.readBackupFiles(ctx, key.ARN)
 	return key
 }
 

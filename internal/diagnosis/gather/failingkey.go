@@ -65,6 +65,12 @@ func (s *search) examine(ctx context.Context, stores []diagnosis.Store, about *d
 			entry := stores[at].Entry
 			k.Changes = s.readChanges(ctx, []string{*entry.CustomKeyStoreId, aws.ToString(entry.CloudHsmClusterId)}, []string{"RestoreKeys", "ConnectCustomKeyStore"})
 		}
+		if k.Metadata.KeyState == kmstypes.KeyStatePendingImport && about == nil {
+			k.Files = s.readBackupFiles(ctx, k.ARN)
+		}
+		if slices.ContainsFunc(k.Uses, func(e diagnosis.Event) bool { return e.LacksMaterial }) {
+			k.Returns = s.readKeyChanges(ctx, k.ARN, diagnosis.MaterialReturns)
+		}
 		s.readRights(ctx, k)
 	}
 	return s.suspects

@@ -143,6 +143,9 @@ func (g *gatherer) key(ctx context.Context, name string) (*diagnosis.Key, error)
 		}
 		k.Changes = g.readKeyChanges(ctx, aws.ToString(k.Metadata.Arn), diagnosis.StateChanges)
 	}
+	if k.Metadata.KeyState == kmstypes.KeyStatePendingImport {
+		k.Files = g.readBackupFiles(ctx, aws.ToString(k.Metadata.Arn))
+	}
 	if k.Metadata.KeyUsage != kmstypes.KeyUsageTypeEncryptDecrypt || k.Metadata.KeySpec != kmstypes.KeySpecSymmetricDefault {
 		if k.Metadata.Enabled {
 			k.Use.Missing = &diagnosis.Missing{Why: "the doctor tests only symmetric encryption keys"}

@@ -30,6 +30,7 @@ type record struct {
 	accessKey string // the caller's
 	second    string // the ARN of the other key of a ReEncrypt
 	keyIDHash string // see use.KeyIDHash
+	keyToken  []byte // for TraceCiphertext
 }
 
 // exact returns the event with its time in milliseconds, if its ID has that. Events have only whole seconds otherwise.
@@ -172,7 +173,10 @@ func parseEvent(e types.Event) record {
 			CustomKeyStoreID          string
 			ClusterID                 string
 			BackingKeysDeletionStatus string
+			CiphertextKeyID           string
 			CiphertextKeyIDHash       string
+			CiphertextKeyToken        []byte
+			CiphertextKeyMaterial     string
 			PreviousKeyID             string
 		} `json:"additionalEventData"`
 		Resources []struct{ ARN string }
@@ -206,6 +210,9 @@ func parseEvent(e types.Event) record {
 	}
 	r.accessKey, r.FormerKey = who.AccessKeyID, body.AdditionalData.PreviousKeyID
 	r.keyIDHash = body.AdditionalData.CiphertextKeyIDHash
+	r.keyToken = body.AdditionalData.CiphertextKeyToken
+	r.CiphertextKey = body.AdditionalData.CiphertextKeyID
+	r.LacksMaterial = body.AdditionalData.CiphertextKeyMaterial == "MISSING"
 	if r.Name == "DeleteAlias" {
 		r.FormerKey = r.Key
 	}

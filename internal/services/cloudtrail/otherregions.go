@@ -3,6 +3,7 @@ package cloudtrail
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"keyward/internal/base/arn"
 )
@@ -12,17 +13,13 @@ import (
 func (s *Service) FailuresInOtherRegions(
 	ctx context.Context, scope arn.Scope, first, last int64,
 ) (map[string]*Failures, error) {
-	regions, err := s.config.Regions(ctx, scope)
+	regions, err := s.OtherRegions(ctx, scope)
 	if err != nil {
-		return nil, fmt.Errorf("cloudtrail: listing Regions: %w", err)
+		return nil, err
 	}
 
 	byRegion := make(map[string]*Failures)
 	for _, region := range regions {
-		if region == scope.Region {
-			continue
-		}
-
 		minutes, err := s.config.Store.Minutes(ctx, arn.Scope{Account: scope.Account, Region: region}, first, last)
 		if err != nil {
 			return nil, fmt.Errorf("cloudtrail: reading the call counts of %s: %w", region, err)
@@ -32,4 +29,13 @@ func (s *Service) FailuresInOtherRegions(
 		}
 	}
 	return byRegion, nil
+}
+
+// OtherRegions returns the Regions in which the account may have events, except that of the scope.
+func (s *Service) OtherRegions(ctx context.Context, scope arn.Scope) ([]string, error) {
+	regions, err := s.config.Regions(ctx, scope)
+	if err != nil {
+		return nil, fmt.Errorf("cloudtrail: listing Regions: %w", err)
+	}
+	return slices.DeleteFunc(slices.Clone(regions), func(r string) bool { return r == scope.Region }), nil
 }

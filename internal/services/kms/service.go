@@ -36,7 +36,7 @@ func (l Limits) withDefaults() Limits {
 // Config configures a Service.
 type Config struct {
 	Store keys.Store
-	// Root derives the keys for grant tokens and for the marks of ciphertexts.
+	// Root derives the keys for grant tokens and for the marks of ciphertexts, and encrypts key IDs in events.
 	Root rootkey.Key
 	// Directory looks up principals. It may be nil.
 	Directory access.Directory
@@ -99,6 +99,7 @@ func New(c Config) *Service {
 		},
 		Use: &use.Service{
 			Access: a, Records: records, Material: stores, Marks: keys.NewMarker(c.Root.Derive), Requests: c.Requests, EnclaveRoots: c.EnclaveRoots,
+			Root: c.Root,
 		},
 		Life: &life.Service{
 			Access: a, Records: records, Store: c.Store, Material: stores, Requests: c.Requests, Now: c.Now, Log: c.Log, Settle: c.Settle,

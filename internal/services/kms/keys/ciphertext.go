@@ -89,6 +89,9 @@ func ParseBlob(b []byte) (c Blob, err error) {
 	return c, nil
 }
 
+// IsMarked reports whether Marker.Check can prove where the ciphertext comes from.
+func (c *Blob) IsMarked() bool { return c.Header[0] != unmarked }
+
 // names reports whether h and of name the same key and material. Their versions may differ.
 func (h *Header) names(of *Header) bool {
 	return *h == *of || h[0] == unmarked && of[0] == singleRegion && bytes.Equal(h[1:], of[1:])

@@ -115,6 +115,7 @@ func (s *Service) parseCiphertext(ctx context.Context, call *operation.Call, u u
 		return parsed{}, exception.InvalidCiphertext(keys.ErrBlob)
 	}
 	recordMaterial(call, p.key, p.key.MaterialOf(&p.Header), u.prefix)
+	recordMissingMaterial(call, &p)
 	if err := s.checkUse(call, u, p.key); err != nil {
 		return parsed{}, err
 	}
@@ -155,6 +156,7 @@ func (s *Service) parseFor(ctx context.Context, call *operation.Call, u use, c c
 		return p, exception.InvalidCiphertext(err)
 	}
 	if named.Key != p.key {
+		s.recordCiphertextKey(call, &p.Blob, &named)
 		return p, s.denyOther(ctx, call, u, &named)
 	}
 	return p, nil
@@ -188,20 +190,17 @@ func (s *Service) requestedKey(
 }
 
 // isOfOtherKey reports whether a ciphertext is genuine, and belongs to a key other than the
-// requested one that the caller may know about.
+// requested one that the caller may know about. It adds the ciphertext's key to the event.
 func (s *Service) isOfOtherKey(
 	ctx context.Context, call *operation.Call, u use, ciphertext []byte, requestedARN string,
 ) bool {
-	blob, err := keys.ParseBlob(ciphertext)
-	if err != nil {
+	blob, actual, ok := s.genuineKey(ctx, call, ciphertext)
+	if !ok {
 		return false
 	}
+	s.recordCiphertextKey(call, &blob, &actual)
 
-	actual, err := s.keyOf(ctx, call, &blob)
-	if err != nil || actual.Key == nil || actual.ARN == requestedARN {
-		return false
-	}
-	return s.Marks.Check(&blob, actual.Key) == nil &&
+	return actual.Key != nil && actual.ARN != requestedARN &&
 		errors.Is(s.denyOther(ctx, call, u, &actual), errIncorrectKey)
 }
 
@@ -246,7 +245,7 @@ func (s *Service) parse(ctx context.Context, call *operation.Call, u use, c ciph
 	}
 	if err := s.Access.Admit(ctx, call, &u.Request, &t); err != nil {
 		if t.Account != call.Scope.Account {
-			call.Event.Additional.Add("ciphertextKeyIdHash", KeyIDHash(p.Header.KeyID()))
+			s.recordCiphertextKey(call, &p.Blob, &t)
 		}
 		return p, err
 	}

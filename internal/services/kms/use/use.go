@@ -14,6 +14,7 @@ import (
 	"keyward/internal/api/audit"
 	"keyward/internal/api/operation"
 	"keyward/internal/base/fault"
+	"keyward/internal/base/rootkey"
 	"keyward/internal/services/kms/access"
 	"keyward/internal/services/kms/exception"
 	"keyward/internal/services/kms/keys"
@@ -27,6 +28,7 @@ type Service struct {
 	Records  *keys.Records
 	Material material.Stores
 	Marks    keys.Marker
+	Root     rootkey.Key           // encrypts key IDs for events
 	Requests *access.RequestQuotas // nil means no limit
 	// EnclaveRoots returns the roots that are trusted for attestation documents.
 	EnclaveRoots func(context.Context) ([]*x509.Certificate, error)

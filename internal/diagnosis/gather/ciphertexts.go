@@ -1,0 +1,87 @@
+package gather
+
+import (
+	"context"
+	"slices"
+
+	"keyward/internal/base/arn"
+	"keyward/internal/diagnosis"
+)
+
+// tracedCiphertexts limits the keys for which one diagnosis calls TraceCiphertext.
+const tracedCiphertexts = 16
+
+// keyOfCiphertext returns the ARN of the missing key that a failed call needed, or "".
+func (s *search) keyOfCiphertext(ctx context.Context, r *record, scope arn.Scope) string {
+	if named, err := arn.Parse(keyInMessage.FindString(r.Request)); err == nil && named.Region != scope.Region {
+		return "" // the call fails even if that key exists
+	}
+
+	traced := s.trace(ctx, r)
+	if id := traced.Value.MissingKeyId; id != "" {
+		s.missingKeys = append(s.missingKeys, scope.Key(id))
+		return scope.Key(id)
+	}
+
+	// A team knows its own deletions. Also, a deleted replica may have related keys in other Regions.
+	key := s.deletedKeyWithHash(ctx, r.keyIDHash)
+	if key == "" && traced.Missing != nil {
+		why := traced.Missing.Why
+		if traced.Missing.Denied {
+			why = "this requires keyward:TraceCiphertext in the management account. After a restore, " +
+				"the operator can list the missing keys with keyward admin restore-keys --missing --dry-run"
+		}
+		s.skipped.add(diagnosis.LinkCalls, "whether the installation has lost the key of a denied ciphertext", why)
+	}
+	return key
+}
+
+// tracedKey is the output of TraceCiphertext.
+type tracedKey struct{ MissingKeyId string }
+
+// trace makes one call for each key. Events of earlier releases have no token.
+func (s *search) trace(ctx context.Context, r *record) diagnosis.Fact[tracedKey] {
+	traced, isKnown := s.traced[r.keyIDHash]
+	if isKnown || r.keyToken == nil {
+		return traced
+	}
+	if len(s.traced) == tracedCiphertexts {
+		return diagnosis.Fact[tracedKey]{Missing: &diagnosis.Missing{Why: "there are too many such keys"}}
+	}
+
+	in := struct{ Token []byte }{r.keyToken}
+	s.traced[r.keyIDHash] = callKeyward[tracedKey](ctx, s.gatherer, "TraceCiphertext", &in)
+	return s.traced[r.keyIDHash]
+}
+
+// readBackupFiles returns the installation's record of its backups. AWS has none.
+func (g *gatherer) readBackupFiles(ctx context.Context, keyARN string) diagnosis.Fact[[]diagnosis.BackupFile] {
+	type output struct{ Files []diagnosis.BackupFile }
+	in := struct {
+		KeyId     string
+		OnlyFiles bool
+	}{keyARN, true}
+
+	located := callKeyward[output](ctx, g, "LocateKey", &in)
+	if unsupported(located) {
+		return diagnosis.Fact[[]diagnosis.BackupFile]{}
+	}
+	return derive(located, located.Value.Files)
+}
+
+// reusedAlias returns the calls through an alias that fail because their data belongs to a key which
+// has returned from a backup, without that alias.
+func (s *search) reusedAlias(ctx context.Context, alias string, calls []diagnosis.Event) (diagnosis.Cutoff, bool) {
+	at := slices.IndexFunc(calls, func(e diagnosis.Event) bool { return e.CiphertextKey != "" })
+	if at < 0 {
+		return diagnosis.Cutoff{}, false
+	}
+
+	key := calls[at].CiphertextKey
+	if len(s.readKeyChanges(ctx, key, []string{"RestoreKey"}).Value) == 0 {
+		return diagnosis.Cutoff{}, false
+	}
+
+	calls = slices.DeleteFunc(slices.Clone(calls), func(e diagnosis.Event) bool { return e.CiphertextKey != key })
+	return diagnosis.Cutoff{Alias: alias, ReturnedKey: key, Calls: calls}, true
+}

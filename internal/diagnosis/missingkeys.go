@@ -1,0 +1,112 @@
+package diagnosis
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"keyward/internal/base/terminal"
+)
+
+// ReturnKeysCommand returns the words of the command that adds a backup's keys to a running installation.
+func ReturnKeysCommand(file string, flags ...string) []string {
+	return append([]string{"keyward", "admin", "restore-keys", "--file", file, "--missing"}, flags...)
+}
+
+// returnStep searches the backups for a key or its key material.
+func returnStep(purpose, key string) Step {
+	step := sealStep(purpose, "restore-keys", "--missing", "--key", key)
+	step.Cost = "Nothing is overwritten, and other keys are not affected."
+	return step
+}
+
+// enableStep has no calls, so that --fix cannot skip the review.
+func enableStep(keyARN string) Step {
+	return Step{
+		Purpose: "The key returns disabled. Check who can use it, and then enable it.",
+		Command: terminal.Command("aws", "kms", "enable-key", "--key-id", keyARN),
+	}
+}
+
+// passARNStep is for clients that decrypt a key's data through an alias of another key.
+func passARNStep(alias, keyARN string) Step {
+	return Step{Purpose: fmt.Sprintf("%s now belongs to another key, whose data needs it, so do not move it. "+
+		"To decrypt the older data, clients must omit KeyId, or pass %s.", alias, keyARN)}
+}
+
+// missingKeys finds keys that have vanished without a deletion in the audit log.
+func missingKeys(c *chain) (all []found) {
+	if !c.storeless() {
+		return nil
+	}
+
+	for _, k := range c.DeletedKeys {
+		worst, call := k.worstCall()
+		if worst != missingKey {
+			continue
+		}
+
+		// The ciphertext does not show the key's account.
+		id := keyID(k.ARN)
+		steps := []Step{
+			returnStep("Bring the key back, if the restore of an older backup or database left it behind. "+
+				outlookAfterRestore, id),
+			enableStep(k.ARN),
+		}
+
+		all = append(all, found{
+			sentence: fmt.Sprintf("Clients need KMS key %s, which encrypted their data here, "+
+				"but no longer exists in any account or Region.", id),
+			evidence: []Evidence{
+				(&streak{Event: *call}).evidence(),
+				{Source: "cloudtrail:LookupEvents", Text: "The audit log of this account and Region shows no deletion."},
+			},
+			needs: needs{steps: append(steps, k.aliasSteps()...)},
+		})
+	}
+	return all
+}
+
+// missingMaterial finds keys that lack the key material of ciphertexts which they have issued.
+func missingMaterial(c *chain) (all []found) {
+	for k, streaks := range c.withCause(lostMaterial) {
+		steps := []Step{returnStep("Bring back the key material, which the restore of an older backup or "+
+			"database has left behind. "+outlookAfterRestore, k.ARN)}
+		if k.Withdrawn() {
+			steps = append(steps, enableStep(k.ARN))
+		}
+
+		all = append(all, found{
+			key:      k,
+			sentence: k.Name + " lacks the key material that encrypted some of its clients' data.",
+			evidence: []Evidence{streaks[0].evidence()},
+			needs:    needs{steps: steps},
+		})
+	}
+	return all
+}
+
+// MaterialReturns are the events that can give a key missing key material.
+var MaterialReturns = []string{"RestoreKey", "ImportKeyMaterial"}
+
+// importedMaterialSteps returns the way back after DeleteImportedKeyMaterial, or nil. Expired key
+// material never returns, and AWS has no backups.
+func (k *Key) importedMaterialSteps() []Step {
+	changes := slices.DeleteFunc(slices.Clone(k.Changes.Value), func(e Event) bool {
+		return !strings.HasSuffix(e.Name, "KeyMaterial")
+	})
+	if !k.Files.exists() || len(changes) == 0 || changes[0].Name != "DeleteImportedKeyMaterial" {
+		return nil
+	}
+
+	imported := *k.Metadata.CreationDate
+	if at := slices.IndexFunc(changes, func(e Event) bool { return e.Name == "ImportKeyMaterial" }); at >= 0 {
+		imported = changes[at].Time
+	}
+
+	outlook := backupOutlook(k.Files, imported, changes[0].Time)
+	return []Step{
+		returnStep("If you do not have the original, bring the key material back from a backup. "+outlook, *k.Metadata.Arn),
+		enableStep(*k.Metadata.Arn),
+	}
+}
