@@ -205,15 +205,13 @@ func (w *world) deleteDue() {
 
 func TestCancellationOvertakesDeletion(t *testing.T) {
 	w := newWorld(t, kms.Limits{})
-	before := &beforeStore{Store: w.store, event: "DeleteKey"}
-	w.store = before
-	w.restart(kms.Limits{})
-
 	id := *w.createKey().KeyId
 	w.must("ScheduleKeyDeletion", &awskms.ScheduleKeyDeletionInput{KeyId: &id})
 	w.advance(40 * 24 * time.Hour)
 
-	before.act = func() { w.must("CancelKeyDeletion", &awskms.CancelKeyDeletionInput{KeyId: &id}) }
+	w.race.Before(t, "DeleteKey", func() {
+		w.must("CancelKeyDeletion", &awskms.CancelKeyDeletionInput{KeyId: &id})
+	})
 	w.deleteDue()
 	if state := w.describe(id).KeyState; state != types.KeyStateDisabled {
 		t.Errorf("the key is %s, want Disabled", state)

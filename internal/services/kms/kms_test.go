@@ -66,6 +66,7 @@ type world struct {
 	otherRows map[string]operation.Row
 	calls     atomic.Int64
 	store     keys.Store
+	race      *storagetest.Race
 	db        *sqlite.DB
 	stores    *fakeStores
 	root      rootkey.Key
@@ -100,7 +101,8 @@ func newWorld(t testing.TB, limits kms.Limits) *world {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := &world{TB: t, db: db, store: storagetest.KMSTwice{Store: db.KMS()}, root: root, scope: home, now: start, imports: map[string]*awskms.GetParametersForImportOutput{}}
+	w := &world{TB: t, db: db, race: new(storagetest.Race), root: root, scope: home, now: start, imports: map[string]*awskms.GetParametersForImportOutput{}}
+	w.store = storagetest.KMSTwice{Store: db.KMS(), Race: w.race}
 	w.stores = newFakeStores(root)
 	w.restart(limits)
 	return w
@@ -110,7 +112,7 @@ func newWorld(t testing.TB, limits kms.Limits) *world {
 func (w *world) with(t testing.TB) *world {
 	return &world{
 		TB: t, service: w.service, rows: w.rows, other: w.other, otherRows: w.otherRows, store: w.store, db: w.db, stores: w.stores,
-		root: w.root, scope: w.scope, now: w.now, imports: w.imports,
+		root: w.root, scope: w.scope, now: w.now, imports: w.imports, race: w.race,
 	}
 }
 

@@ -216,29 +216,13 @@ func (s *aheadStore) Due(ctx context.Context, now time.Time, limit int) ([]*keys
 func TestRotationDuringAnotherChange(t *testing.T) {
 	w := newWorld(t, kms.Limits{})
 	k := w.createKey()
-	before := &beforeStore{Store: w.store, event: "RotateKey"}
-	w.store = before
-	w.restart(kms.Limits{})
-	before.act = func() { w.must("EnableKeyRotation", &awskms.EnableKeyRotationInput{KeyId: k.KeyId}) }
+	w.race.Before(t, "RotateKey", func() {
+		w.must("EnableKeyRotation", &awskms.EnableKeyRotationInput{KeyId: k.KeyId})
+	})
 	w.rotateNow(*k.KeyId)
 	if got := *w.describe(*k.KeyId).CurrentKeyMaterialId; got == *k.CurrentKeyMaterialId {
 		t.Error("the rotation did not happen")
 	}
-}
-
-// beforeStore calls a function before the first change with an event of this name.
-type beforeStore struct {
-	keys.Store
-	event string
-	act   func()
-}
-
-func (s *beforeStore) Change(ctx context.Context, event *audit.Event, fn func(keys.Tx) error) error {
-	if act := s.act; act != nil && event != nil && event.Name == s.event {
-		s.act = nil
-		act()
-	}
-	return s.Store.Change(ctx, event, fn)
 }
 
 // fullFor fails all changes of one key, like a full disk.

@@ -16,34 +16,50 @@ import (
 // another node. Tests of services use them to find functions that work only if they run once.
 
 // KMSTwice runs the changes of a keys.Store twice.
-type KMSTwice struct{ keys.Store }
+type KMSTwice struct {
+	keys.Store
+	Race *Race // optional
+}
 
 // Change implements keys.Store.
 func (s KMSTwice) Change(ctx context.Context, event *audit.Event, fn func(keys.Tx) error) error {
+	s.Race.run(event)
 	return twice(ctx, event, s.Store.Change, fn)
 }
 
 // KeyStoresTwice runs the changes of a keystore.Store twice.
-type KeyStoresTwice struct{ keystore.Store }
+type KeyStoresTwice struct {
+	keystore.Store
+	Race *Race // optional
+}
 
 // Change implements keystore.Store.
 func (s KeyStoresTwice) Change(ctx context.Context, event *audit.Event, fn func(keystore.Tx) error) error {
+	s.Race.run(event)
 	return twice(ctx, event, s.Store.Change, fn)
 }
 
 // CloudHSMTwice runs the changes of a cloudhsm.Store twice.
-type CloudHSMTwice struct{ cloudhsm.Store }
+type CloudHSMTwice struct {
+	cloudhsm.Store
+	Race *Race // optional
+}
 
 // Change implements cloudhsm.Store.
 func (s CloudHSMTwice) Change(ctx context.Context, event *audit.Event, fn func(cloudhsm.Tx) error) error {
+	s.Race.run(event)
 	return twice(ctx, event, s.Store.Change, fn)
 }
 
 // IdentityTwice runs the changes of an identity.Store twice.
-type IdentityTwice struct{ identity.Store }
+type IdentityTwice struct {
+	identity.Store
+	Race *Race // optional
+}
 
 // Change implements identity.Store.
 func (s IdentityTwice) Change(ctx context.Context, event *audit.Event, fn func(identity.Tx) error) error {
+	s.Race.run(event)
 	return twice(ctx, event, s.Store.Change, fn)
 }
 

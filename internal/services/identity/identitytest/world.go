@@ -54,6 +54,7 @@ type World struct {
 	DB       *sqlite.DB
 	Root     rootkey.Key
 	Identity *identity.Service
+	Race     storagetest.Race // of the store that New gives to Identity
 	URL      string
 	Ahead    atomic.Int64 // how far the services' clock is ahead of the clients'
 	stopped  atomic.Pointer[time.Time]
@@ -68,7 +69,7 @@ func New(t testing.TB) *World {
 	w.Root = must.Value(rootkey.Create(filepath.Join(w.Dir, "root.key"), rootkey.KeyFile(filepath.Join(w.Dir, "seal.key"))))(t)
 	w.DB = must.Value(sqlite.Open(t.Context(), sqlitetest.Create(t, w.Dir), sqlite.Options{}))(t)
 	t.Cleanup(func() { must.Do(t, w.DB.Close()) })
-	w.Identity = w.Service(storagetest.IdentityTwice{Store: w.DB.Identity()})
+	w.Identity = w.Service(storagetest.IdentityTwice{Store: w.DB.Identity(), Race: &w.Race})
 	key, secret, err := w.Identity.CreateAdministrator(t.Context(), Account)
 	must.Do(t, err)
 	w.Admin = aws.Credentials{AccessKeyID: key.AccessKeyID, SecretAccessKey: string(secret.Expose())}

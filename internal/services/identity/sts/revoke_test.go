@@ -1,11 +1,9 @@
 package sts_test
 
 import (
-	"context"
 	"database/sql"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -209,29 +207,15 @@ func TestRevokeSessionsOfEarlierReleases(t *testing.T) {
 	c.work(true, recent...)
 }
 
-// overtaken is a store in which something happens just before the next change.
-type overtaken struct {
-	identity.Store
-	before atomic.Pointer[func()]
-}
-
-func (s *overtaken) Change(ctx context.Context, event *audit.Event, fn func(identity.Tx) error) error {
-	if before := s.before.Swap(nil); before != nil {
-		(*before)()
-	}
-	return s.Store.Change(ctx, event, fn)
-}
-
 func TestRevocationOvertakesANewSession(t *testing.T) {
 	c := newCompany(t)
-	store := &overtaken{Store: c.DB.Identity()}
-	c.Identity = c.Service(store)
-	c.Serve()
 	ada := c.signIn(nil)
-	store.before.Store(new(func() { c.revoke(service.Selection{Person: "ada@example.com"}) }))
+	c.Race.Before(t, "AssumeRole", func() { c.revoke(service.Selection{Person: "ada@example.com"}) })
 	_, err := c.Assume(ada, c.next, nil)
 	c.Refused("a chained session", err, "AccessDenied", "An administrator has revoked the calling session.")
-	store.before.Store(new(func() { c.revoke(service.Selection{Person: "bob"}) }))
+	c.Race.Before(t, "AssumeRoleWithWebIdentity", func() {
+		c.revoke(service.Selection{Person: "bob"})
+	})
 	c.refuses(bob, "has revoked the sign-in")
 }
 
