@@ -60,6 +60,7 @@ type world struct {
 	seal    rootkey.Key
 	db      *sqlite.DB
 	gate    *gate
+	race    storagetest.Race
 	m       *keystore.Manager
 	plane   *plane
 	rate    float64
@@ -109,7 +110,7 @@ func (w *world) start() {
 	var err error
 	w.db, err = sqlite.Open(context.Background(), filepath.Join(w.dir, "keyward.db"), sqlite.Options{})
 	w.must(err)
-	w.gate = &gate{Store: storagetest.KeyStoresTwice{Store: w.db.KeyStores()}, changed: make(chan struct{})}
+	w.gate = &gate{Store: storagetest.KeyStoresTwice{Store: w.db.KeyStores(), Race: &w.race}, changed: make(chan struct{})}
 	w.m = keystore.New(keystore.Config{
 		Store: w.gate, Clusters: w.plane, Network: w.vpc, Sealer: w.seal, Open: w.hsms, OperationsPerSecond: w.rate,
 		Now:    w.now,
