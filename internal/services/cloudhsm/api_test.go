@@ -162,6 +162,7 @@ type plane struct {
 	network *network.Service
 	service *cloudhsm.Service
 	fleet   *fakeFleet
+	race    storagetest.Race
 	rows    map[string]operation.Row
 	subnets []string
 	ahead   atomic.Int64  // lead of the service's clock over real time, in nanoseconds
@@ -194,7 +195,7 @@ func newPlane(t *testing.T, quotas cloudhsm.Quotas) *plane {
 	p.must(err)
 	p.fleet = &fakeFleet{authority: authority, store: p.db.CloudHSM(), changed: make(chan struct{}), health: map[string]cloudhsm.Health{}}
 	p.service = cloudhsm.New(cloudhsm.Config{
-		Store: storagetest.CloudHSMTwice{Store: p.db.CloudHSM()}, Network: p.network, Fleet: p.fleet, Authority: authority, Quotas: quotas,
+		Store: storagetest.CloudHSMTwice{Store: p.db.CloudHSM(), Race: &p.race}, Network: p.network, Fleet: p.fleet, Authority: authority, Quotas: quotas,
 		Timing: cloudhsm.Timing{Tick: 5 * time.Millisecond}, Now: p.now, Log: slog.New(slog.NewTextHandler(io.Discard, nil)),
 		Horizon: p.horizon, WaitFrom: func(context.Context) (time.Time, error) { return p.now().Add(p.behind), nil },
 		PrincipalID: func(_ context.Context, name string) (string, bool, error) {

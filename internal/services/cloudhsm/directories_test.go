@@ -47,14 +47,21 @@ func (p *plane) awaitManifest(c *cloudhsm.Cluster) *cloudhsm.Backup {
 	})[0]
 }
 
-// stranded returns a cluster whose only HSM is down. Its backup has these keys, and no position.
-func (p *plane) stranded(keys ...string) *cloudhsm.Cluster {
+// backedUp returns a cluster with one HSM. Its backup has these keys, and no position.
+func (p *plane) backedUp(keys ...string) *cloudhsm.Cluster {
 	p.Helper()
 	c, err := p.service.Cluster(p.Context(), scope, p.serving())
 	p.must(err)
 	b := p.awaitManifest(c)
 	m := manifestOf(0, keys...)
 	p.must(cloudhsm.StoreManifest(p.Context(), p.fleet.store, p.fleet.authority, b, cloudhsm.NewManifest(&m, "", b.Content)))
+	return c
+}
+
+// stranded is like backedUp, but the HSM is down.
+func (p *plane) stranded(keys ...string) *cloudhsm.Cluster {
+	p.Helper()
+	c := p.backedUp(keys...)
 	p.fleet.setHealth(c.Hsms[0].ID, cloudhsm.Health{})
 	return c
 }
