@@ -123,6 +123,8 @@ type fakeHsm struct {
 
 	clusterID string   // for Info
 	members   []string // for Info
+
+	earlierRelease bool // does not know KeepLastAttempt
 }
 
 func newFakeCluster(t testing.TB, n int) (*fakeCluster, []*fakeHsm) {
@@ -356,6 +358,10 @@ func (h *fakeHsm) logIn(user *string, request hsmproto.LoginRequest) (any, error
 		return nil, refuse(hsmproto.CodeBadRequest)
 	case h.failures >= 5:
 		return nil, refuse(hsmproto.CodeLocked)
+	case request.KeepLastAttempt && h.earlierRelease:
+		return nil, hsmproto.ErrUnreadable
+	case request.KeepLastAttempt && h.failures == 4:
+		return nil, refuse(hsmproto.CodeLastAttempt)
 	case !right:
 		h.failures++
 		return nil, refuse(hsmproto.CodeIncorrectCredentials)

@@ -22,7 +22,14 @@ type Credentials struct {
 	PasswordVersion uint64
 	// Sign is for a user with MFA. Login calls it once, so the login is not renewed on a new connection.
 	Sign Signer
+	// KeepLastAttempt is for text that may not be meant as a password, such as redirected input. It is
+	// not tried if a failure would lock the user. HSMs of earlier releases try it nevertheless.
+	KeepLastAttempt bool
 }
+
+// LastAttemptReason explains hsmproto.CodeLastAttempt to an operator.
+const LastAttemptReason = "the password from redirected input was not tried, " +
+	"because one more failed login would lock the user"
 
 // login is the user that should be logged in on every HSM. Cluster.mu guards it.
 type login struct {
@@ -77,7 +84,7 @@ func (c *Cluster) acquire(ctx context.Context) (release func(), err error) {
 //
 // A password that no user can have is not sent, because the HSM would count it as a wrong one.
 //
-// Refusals: INCORRECT_CREDENTIALS, LOCKED, USER_EXCLUSIVE, USER_LOGGED_IN, NOT_ACTIVATED.
+// Refusals: INCORRECT_CREDENTIALS, LOCKED, LAST_ATTEMPT, USER_EXCLUSIVE, USER_LOGGED_IN, NOT_ACTIVATED.
 func (c *Cluster) Login(ctx context.Context, credentials Credentials) (hsmproto.LoginReply, error) {
 	release, err := c.acquire(ctx)
 	if err != nil {
@@ -126,6 +133,7 @@ func (c *Cluster) logInEverywhere(ctx context.Context, links []*link, l *login, 
 		if l.Sign != nil {
 			request.Signature = proof.Signatures[i]
 		}
+		request.KeepLastAttempt = l.KeepLastAttempt && len(accepted) == 0 // else it is known to be right
 		answer, err := link.logIn(ctx, request)
 		switch {
 		case err == nil:
@@ -154,6 +162,10 @@ func (l *link) logIn(ctx context.Context, request *hsmproto.LoginRequest) (hsmpr
 	defer cancel()
 	var reply hsmproto.LoginReply
 	err := l.conn.Call(ctx, hsmproto.OpLogin, request, &reply)
+	if request.KeepLastAttempt && hsmproto.IsUnreadable(err) { // an earlier release
+		request.KeepLastAttempt = false
+		err = l.conn.Call(ctx, hsmproto.OpLogin, request, &reply)
+	}
 	if err != nil && ctx.Err() != nil {
 		l.conn.Close()
 	}

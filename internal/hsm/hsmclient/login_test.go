@@ -38,6 +38,37 @@ func TestRefusedLoginEndsOtherLogins(t *testing.T) {
 	}
 }
 
+func TestKeepLastAttempt(t *testing.T) {
+	for name, c := range map[string]struct {
+		failures       [2]int
+		earlierRelease bool
+		want           error
+	}{
+		"last attempt":                 {failures: [2]int{4, 0}, want: refuse(hsmproto.CodeLastAttempt)},
+		"another HSM has verified it":  {failures: [2]int{0, 4}},
+		"the HSMs lack this safeguard": {earlierRelease: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			fake, hsms := newFakeCluster(t, 2)
+			for n, h := range hsms {
+				h.mu.Lock()
+				h.failures = c.failures[n]
+				h.earlierRelease = c.earlierRelease
+				h.mu.Unlock()
+			}
+
+			client := fake.client(t, nil, hsms...)
+			must.Do(t, client.Connect(t.Context()))
+
+			credentials := kmsuser("password-1")
+			credentials.KeepLastAttempt = true
+			if _, err := client.Login(t.Context(), credentials); !errors.Is(err, c.want) {
+				t.Errorf("got %v, want %v", err, c.want)
+			}
+		})
+	}
+}
+
 func TestLoginReplacesLogin(t *testing.T) {
 	fake, hsms := newFakeCluster(t, 1)
 	client := fake.connected(t, nil, hsms...)

@@ -205,8 +205,8 @@ func (c *Cluster) AddKeys(ctx context.Context, request hsmproto.Addition) ([]hsm
 
 // explainUnreadable adds the likely reason to hsmproto.ErrUnreadable.
 func explainUnreadable(err error) error {
-	if refusal, ok := errors.AsType[*hsmproto.Error](err); ok && *refusal == *hsmproto.ErrUnreadable {
-		return &hsmproto.Error{Code: refusal.Code, Detail: "The HSM cannot read the request. If it has an earlier release, upgrade all machines first"}
+	if hsmproto.IsUnreadable(err) {
+		return &hsmproto.Error{Code: hsmproto.CodeBadRequest, Detail: "The HSM cannot read the request. If it has an earlier release, upgrade all machines first"}
 	}
 	return err
 }

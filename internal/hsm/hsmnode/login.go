@@ -87,6 +87,9 @@ func (c *client) attempt(ctx context.Context, q *hsmproto.LoginRequest, proof hs
 	if q.PasswordVersion != 0 && q.PasswordVersion != open.PasswordVersion {
 		return nil, errOldPassword
 	}
+	if q.KeepLastAttempt && c.isLastAttempt(open) {
+		return nil, &hsmproto.Error{Code: hsmproto.CodeLastAttempt}
+	}
 	right, err := n.hasher.verify(ctx, q.Password, record)
 	if err != nil {
 		return nil, err
@@ -97,6 +100,12 @@ func (c *client) attempt(ctx context.Context, q *hsmproto.LoginRequest, proof hs
 		return nil, c.countFailure(n.ctx, open)
 	}
 	return c.openSession(n.ctx, open, len(q.Instance) > 0)
+}
+
+// isLastAttempt requires the user's lock, so that no concurrent login can outdate the result.
+func (c *client) isLastAttempt(open *hsmstate.OpenSession) (last bool) {
+	c.node.group.Load().state.read(func(m *hsmstate.Machine) { last = m.IsLastAttempt(open) })
+	return last
 }
 
 func (c *client) countFailure(ctx context.Context, open *hsmstate.OpenSession) error {

@@ -9,6 +9,7 @@ type Code string
 const (
 	CodeIncorrectCredentials Code = "INCORRECT_CREDENTIALS" // Login: unknown user, wrong role, or wrong password (which the HSM counts)
 	CodeLocked               Code = "LOCKED"                // Login: locked after MaxWrongPasswords on this HSM; the right one is refused too
+	CodeLastAttempt          Code = "LAST_ATTEMPT"          // Login with KeepLastAttempt: the password was neither checked nor counted
 	CodeMFA                  Code = "MFA"                   // Login, ChangeMFA: the signature is wrong or late; Detail is the text that the operators' shell prints
 	CodeUserLoggedIn         Code = "USER_LOGGED_IN"        // ChangePassword, DeleteUser, exclusive Login: the user is logged in from another client
 	CodeUserExclusive        Code = "USER_EXCLUSIVE"        // Login, ChangePassword: another client has an exclusive login as this user
@@ -70,6 +71,12 @@ var ErrUnknownOp = &Error{Code: CodeBadRequest, Detail: "unknown operation"}
 
 // ErrUnreadable is the refusal of a request that is malformed, or has a member that the HSM does not know.
 var ErrUnreadable = &Error{Code: CodeBadRequest, Detail: "malformed request"}
+
+// IsUnreadable reports whether err is ErrUnreadable.
+func IsUnreadable(err error) bool {
+	refusal, ok := errors.AsType[*Error](err)
+	return ok && *refusal == *ErrUnreadable
+}
 
 // IsUnknownOp reports whether err is ErrUnknownOp. HSMs of earlier releases reply so to newer operations, and go on running.
 func IsUnknownOp(err error) bool {

@@ -182,6 +182,9 @@ type LoginRequest struct {
 	PasswordVersion uint64 `cbor:"7,keyasint,omitempty"`
 	// Signature is that of the connection's challenge, for a user with MFA.
 	Signature []byte `cbor:"8,keyasint,omitempty"`
+	// KeepLastAttempt makes the login fail with CodeLastAttempt if a wrong password would lock the
+	// user. HSMs of earlier releases reply with ErrUnreadable.
+	KeepLastAttempt bool `cbor:"9,keyasint,omitempty"`
 }
 
 // LogoutRequest ends this connection's session.

@@ -25,6 +25,17 @@ func (c *LoginFailed) apply(m *Machine) Result {
 	return Result{}
 }
 
+// IsLastAttempt reports whether a wrong password in this login would lock the user.
+func (m *Machine) IsLastAttempt(c *OpenSession) bool {
+	u := m.findUser(c.User, c.Role)
+	if u == nil {
+		return false
+	}
+
+	failures := max(u.Failures[c.Hsm], u.Failures[c.IncarnationID])
+	return failures+1 >= hsmproto.MaxWrongPasswords
+}
+
 func (u *user) locks() []string {
 	hsms := []string{}
 	for hsm := range u.Failures {
