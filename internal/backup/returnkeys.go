@@ -24,6 +24,8 @@ const (
 type HSMAdmin struct {
 	Name     string
 	Password secret.Bytes
+
+	KeepLastAttempt bool // see hsmclient.Credentials
 }
 
 // Plan sets the Outcome of each candidate, and changes nothing. It returns the logins that Run
@@ -98,6 +100,7 @@ func (r *KeyReturn) Run(ctx context.Context, admins map[string]HSMAdmin, report 
 		if admin, ok := admins[store]; ok {
 			in.Username = &admin.Name
 			in.Password = new(string(admin.Password.Expose()))
+			in.KeepLastAttempt = &admin.KeepLastAttempt
 		}
 
 		out, err := r.send(ctx, batch, in)

@@ -29,6 +29,7 @@ type RestoreKeysInput struct {
 	NextToken *string
 
 	AllowDuplicateLabels *bool // also restore keys that make a label ambiguous
+	KeepLastAttempt      *bool // see hsmclient.Credentials
 }
 
 // RestoreKeysOutput has the keys that one call has dealt with.
@@ -74,7 +75,7 @@ func (s *HSMService) restoreKeys(ctx context.Context, c *operation.Call, in *Res
 	ctx, cancel := context.WithTimeout(ctx, restoreTime)
 	defer cancel()
 	cluster = s.Clusters.AwaitStart(ctx, cluster)
-	client, err := s.logInAsAdmin(ctx, cluster, *in.Username, *in.Password)
+	client, err := s.logInAsAdmin(ctx, cluster, *in.Username, *in.Password, aws.ToBool(in.KeepLastAttempt))
 	if err != nil {
 		return nil, err
 	}
@@ -138,12 +139,17 @@ func hsmFault(cause error, format string, args ...any) error {
 	return f.Because(cause)
 }
 
-func (s *HSMService) logInAsAdmin(ctx context.Context, cluster *cloudhsm.Cluster, user, typed string) (*hsmclient.Cluster, error) {
+func (s *HSMService) logInAsAdmin(
+	ctx context.Context, cluster *cloudhsm.Cluster, user, typed string, keepLastAttempt bool,
+) (*hsmclient.Cluster, error) {
 	password := secret.FromString(typed)
 	defer password.Wipe()
 	client, err := s.connect(ctx, cluster)
 	if err == nil {
-		if _, err = client.Login(ctx, hsmclient.Credentials{User: user, Role: hsmproto.RoleAdmin, Password: password}); err == nil {
+		admin := hsmclient.Credentials{
+			User: user, Role: hsmproto.RoleAdmin, Password: password, KeepLastAttempt: keepLastAttempt,
+		}
+		if _, err = client.Login(ctx, admin); err == nil {
 			return client, nil
 		}
 		err = errors.Join(err, client.Close())
@@ -157,6 +163,10 @@ func (s *HSMService) logInAsAdmin(ctx context.Context, cluster *cloudhsm.Cluster
 		return nil, fault.New("HsmLoginException", "Cannot log in to cluster %s as %s: "+
 			"incorrect admin user name or password. A user is locked out after %d consecutive failed logins.",
 			cluster.ID, user, hsmproto.MaxWrongPasswords)
+	case hsmproto.IsCode(err, hsmproto.CodeLastAttempt):
+		return nil, fault.New("HsmLoginException", "Cannot log in to cluster %s as %s: %s. "+
+			"Enter the password at a terminal, or run restore-keys with --password-file FILE.",
+			cluster.ID, user, hsmclient.LastAttemptReason)
 	case hsmproto.IsCode(err, hsmproto.CodeLocked):
 		return nil, fault.New("HsmLoginException", "The admin %s of cluster %s is locked. Another admin can set a new password.", user, cluster.ID)
 	}

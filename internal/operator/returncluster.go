@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
+
 	"keyward/internal/base/fault"
 	"keyward/internal/base/terminal"
 	"keyward/internal/hsm/hsmclient"
@@ -47,7 +49,7 @@ func (r *keyReturn) openCluster(ctx context.Context, in *ReturnKeysInput) (*retu
 		return c, nil
 	}
 
-	c.admin, err = r.hsms.logInAsAdmin(ctx, c.Cluster, *in.Username, *in.Password)
+	c.admin, err = r.hsms.logInAsAdmin(ctx, c.Cluster, *in.Username, *in.Password, aws.ToBool(in.KeepLastAttempt))
 	if failed, ok := fault.As(err); ok {
 		c.noLogin = life.Obstacle(failed.Message)
 		r.call.Event.Additional.Add("hsmLoginError", failed.Code)

@@ -32,6 +32,8 @@ type ReturnKeysInput struct {
 	// Username and Password are those of an HSM admin, if the dry run has returned an HsmLogin.
 	Username *string
 	Password *string
+
+	KeepLastAttempt *bool // see hsmclient.Credentials
 }
 
 // KeyReturn asks for keys of one key store to be added, as far as the installation lacks them.

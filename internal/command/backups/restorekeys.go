@@ -69,6 +69,7 @@ func (c *RestoreKeys) Run(ctx context.Context, parsed *kong.Context, env target.
 	in := operator.RestoreKeysInput{
 		ClusterId: &c.Cluster, KeyIds: c.Key, Labels: c.Label, DryRun: &c.DryRun, AllowDuplicateLabels: &c.AllowDuplicateLabels,
 		Username: &login.User, Password: aws.String(string(login.Password.Expose())),
+		KeepLastAttempt: &login.KeepLastAttempt,
 	}
 	in.BackupId = operation.Optional(c.Backup)
 	r := hsmadmin.KeyRestoration{

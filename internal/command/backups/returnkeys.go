@@ -165,7 +165,9 @@ func (c *RestoreKeys) carryOut(
 		}
 
 		defer login.Password.Wipe()
-		admins[store] = backup.HSMAdmin{Name: login.User, Password: login.Password}
+		admins[store] = backup.HSMAdmin{
+			Name: login.User, Password: login.Password, KeepLastAttempt: login.KeepLastAttempt,
+		}
 	}
 
 	err := report.job.Run(ctx, admins, report.printResult)

@@ -39,6 +39,8 @@ type Env struct {
 	Version    string
 	// FindInstallation points the AWS environment to the installation in the data directory, and returns the new Getenv. It may be nil.
 	FindInstallation func() (getenv func(string) string, found bool)
+	// KeepLastAttempt applies to the login in the environment. See hsmclient.Credentials.
+	KeepLastAttempt bool
 }
 
 func (e *Env) setDefaults() {

@@ -109,10 +109,10 @@ func (s *session) resolve(ctx context.Context) (*clusters.Target, error) {
 	return clusters.Choose(ctx, where, s.options.choice())
 }
 
-// login logs in on every HSM. sign is nil for a user without MFA.
-func (s *session) login(ctx context.Context, user string, role hsmproto.Role, password secret.Bytes, sign hsmclient.Signer) (*hsmproto.LoginReply, error) {
+// login logs in on every HSM.
+func (s *session) login(ctx context.Context, credentials hsmclient.Credentials) (*hsmproto.LoginReply, error) {
 	s.user = nil
-	reply, err := s.cluster.Login(ctx, hsmclient.Credentials{User: user, Role: role, Password: password, Sign: sign})
+	reply, err := s.cluster.Login(ctx, credentials)
 	if err != nil {
 		return nil, loginFailed{err}
 	}
@@ -155,7 +155,9 @@ func (s *session) loginWith(ctx context.Context, roleVariable, pin variable) err
 	if err := s.connect(ctx); err != nil {
 		return err
 	}
-	_, err = s.login(ctx, user, hsmproto.Role(role), password, nil)
+	_, err = s.login(ctx, hsmclient.Credentials{
+		User: user, Role: hsmproto.Role(role), Password: password, KeepLastAttempt: s.env.KeepLastAttempt,
+	})
 	return err
 }
 

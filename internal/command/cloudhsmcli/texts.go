@@ -110,6 +110,8 @@ func loginText(refusal *hsmproto.Error) string {
 			text += ". " + refusal.Detail + ". It was not sent to the HSMs and does not count as a wrong password."
 		}
 		return text
+	case hsmproto.CodeLastAttempt:
+		return "Login failed: " + hsmclient.LastAttemptReason + ". Enter it at a terminal, or add --password."
 	default:
 		return refusalText(refusal)
 	}

@@ -3,6 +3,7 @@ package cloudhsmcli
 import (
 	"context"
 
+	"keyward/internal/hsm/hsmclient"
 	"keyward/internal/hsm/hsmproto"
 )
 
@@ -37,7 +38,13 @@ func (l *loginCommand) run(ctx context.Context, s *session) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	user, err := s.login(ctx, l.Username, l.role(), password, sign)
+
+	// An admin can unlock other users, but there may be nobody to unlock an admin.
+	redirected := l.Password == nil && !s.env.IsTerminal(s.env.Stdin)
+	user, err := s.login(ctx, hsmclient.Credentials{
+		User: l.Username, Role: l.role(), Password: password, Sign: sign,
+		KeepLastAttempt: redirected && l.role() == hsmproto.RoleAdmin,
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -71,6 +71,7 @@ func (r *Repair) restoreKeys(ctx context.Context, c diagnosis.Call, admin hsmadm
 		return err
 	}
 	in.Username, in.Password = &admin.User, aws.String(string(admin.Password.Expose()))
+	in.KeepLastAttempt = &admin.KeepLastAttempt
 	return r.RestoreKeys(ctx, in)
 }
 

@@ -102,7 +102,14 @@ func (a Access) AskLogin(ctx context.Context, name, trustAnchor string) (Login, 
 		return a.Given, nil
 	}
 
-	name = cmp.Or(a.Given.User, name)
+	login, err := a.askPassword(ctx, cmp.Or(a.Given.User, name), trustAnchor)
+
+	// Redirected input may be meant for something else, such as the loop around this command.
+	login.KeepLastAttempt = !a.Dialog.Interactive()
+	return login, err
+}
+
+func (a Access) askPassword(ctx context.Context, name, trustAnchor string) (Login, error) {
 	known, source := a.Default(name, trustAnchor)
 	if source != "" {
 		a.say("Press Enter to use %s.", source)

@@ -16,6 +16,8 @@ import (
 
 	"keyward/internal/base/secret"
 	"keyward/internal/command/cloudhsmcli"
+	"keyward/internal/diagnosis/repair"
+	"keyward/internal/hsm/hsmclient"
 )
 
 // Environment variables with the login for single commands.
@@ -28,6 +30,8 @@ const (
 type Login struct {
 	Role, User string
 	Password   secret.Bytes
+
+	KeepLastAttempt bool // see hsmclient.Credentials
 }
 
 // Kmsuser returns the login of KMS's crypto user.
@@ -45,6 +49,8 @@ type CLI struct {
 
 // As returns a CLI whose commands use a login instead of the one in the environment.
 func (c CLI) As(login Login) CLI {
+	c.Env.KeepLastAttempt = login.KeepLastAttempt
+
 	others := c.Env.Getenv
 	c.Env.Getenv = func(name string) string {
 		switch {
@@ -114,6 +120,10 @@ func (c CLI) TryLogin(ctx context.Context, cluster string, login Login) error {
 
 func rejected(login Login) error {
 	return fmt.Errorf("the HSMs rejected the password for %s; five failed logins lock the user", login.User)
+}
+
+func notTried(hint string) error {
+	return &repair.Error{Reason: hsmclient.LastAttemptReason, Hint: hint}
 }
 
 // Trust configures the CA certificate of a cluster.

@@ -15,6 +15,7 @@ import (
 	"keyward/internal/command/cloudhsmcli"
 	"keyward/internal/diagnosis"
 	"keyward/internal/diagnosis/gather"
+	"keyward/internal/hsm/hsmclient"
 )
 
 // HSMs asks the HSMs of clusters with a CloudHSM CLI. It implements gather.HSMs.
@@ -61,6 +62,8 @@ func classify(message string) error {
 	switch {
 	case strings.Contains(message, "Incorrect authentication credentials"):
 		return errRefused
+	case strings.Contains(message, hsmclient.LastAttemptReason):
+		return notTried("run the command at a terminal")
 	case strings.Contains(message, diagnosis.NoCertificate):
 		return gather.Uncertified(message)
 	case strings.Contains(message, "certificate") && !strings.Contains(message, "client certificate"):

@@ -63,6 +63,7 @@ func (a Access) authenticate(ctx context.Context, s *session, login Login, users
 	}
 
 	credentials := hsmclient.Credentials{User: login.User, Role: hsmproto.RoleAdmin, Password: login.Password}
+	credentials.KeepLastAttempt = login.KeepLastAttempt
 	if slices.Contains(rules.MFA, strings.ToLower(login.User)) {
 		credentials.Sign = func(digests [][]byte) (hsmclient.Proof, error) {
 			return a.askProof(ctx, login.User, digests)
@@ -72,6 +73,9 @@ func (a Access) authenticate(ctx context.Context, s *session, login Login, users
 	_, err = s.hsms.Login(ctx, credentials)
 	if hsmproto.IsCode(err, hsmproto.CodeIncorrectCredentials) {
 		return rejected(login)
+	}
+	if hsmproto.IsCode(err, hsmproto.CodeLastAttempt) {
+		return notTried("run the command at a terminal, or " + AdminPasswordHint)
 	}
 	if err != nil {
 		return fmt.Errorf("logging in as %s: %w", login.User, cloudhsmcli.Reword(err))
