@@ -102,7 +102,7 @@ func (c *signInAdd) Run(ctx context.Context, env target.Env) error {
 
 func (c *signInAdd) request() (q signinadmin.Request, err error) {
 	q = signinadmin.Request{Issuer: c.Issuer, Settings: signin.Settings{
-		Client: c.ClientID, Name: c.Name, NameClaim: c.NameClaim, GroupsClaim: c.GroupsClaim, Scopes: strings.Fields(strings.ReplaceAll(c.Scopes, ",", " ")),
+		Client: c.ClientID, Name: c.Name, NameClaim: c.NameClaim, GroupsClaim: c.GroupsClaim, Scopes: usertext.List(c.Scopes),
 		Unverified: aws.ToString(c.Unverified),
 	}}
 	if c.NoUserinfo {

@@ -21,7 +21,7 @@ type RestoreKeys struct {
 	File    string   `help:"Use this backup file. Without --missing, repair the corrupted key material or policy of each --key from it. Requires a seal, such as the key file that unlocks the root key. Cannot be combined with --cluster." placeholder:"FILE" s3:""`
 	Missing bool     `help:"Add the keys and key material that the installation lacks from its backups. --file can name another file, directory or s3://BUCKET/PREFIX. Keys return disabled, and nothing is overwritten."`
 	Force   bool     `help:"Continue even if the backup can repair only part of a key, or might restore an outdated key policy. Applies only to --file."`
-	Key     []string `help:"Restore only this KMS key or its key material. Can be repeated." absent:"all KMS keys with missing key material; with --missing, everything that is newer than the last restored backup" placeholder:"KEY-ID"`
+	Key     []string `help:"Restore only this KMS key or its key material. Can be repeated." absent:"all KMS keys with missing key material; with --missing, everything that is newer than the last restored backup" placeholder:"KEY-ID" list:""`
 	Label   []string `help:"Restore only keys with this label, searching all HSM users and cluster backups. Can be repeated." sep:"none" placeholder:"LABEL"`
 	Backup  string   `help:"Restore from this cluster backup only. By default, the missing keys of every HSM user are restored. To select specific keys, add --key or --label." absent:"the newest backup that contains the key" placeholder:"BACKUP-ID"`
 	DryRun  bool     `help:"List the keys without restoring them."`

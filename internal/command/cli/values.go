@@ -97,6 +97,10 @@ var takesEmptyURL = []string{"recover", "verify", "keys"}
 
 // ReadValue normalizes the value of a flag or an argument in place.
 func ReadValue(v *kong.Value) error {
+	if IsList(v) && v.Target.Len() > 0 {
+		v.Target.Set(reflect.ValueOf(splitLists(v.Target.Interface().([]string))))
+	}
+
 	read := usertext.Value
 	switch v.Tag.PlaceHolder {
 	case "DIR", "FILE", "PATH":

@@ -221,13 +221,13 @@ func readValue(ctx *kong.DecodeContext, target reflect.Value) error {
 	return err
 }
 
-// readAddresses reads an option that contains addresses, separated by commas.
+// readAddresses reads an option that contains addresses, separated by commas or white space.
 func readAddresses(ctx *kong.DecodeContext, target reflect.Value) error {
 	text, err := popValue(ctx)
 	if err != nil {
 		return err
 	}
-	for part := range strings.SplitSeq(text, ",") {
+	for _, part := range usertext.List(text) {
 		address, err := usertext.Value(part)
 		if err != nil {
 			return err

@@ -22,7 +22,7 @@ import (
 // SetupCommand is `keyward setup`.
 type SetupCommand struct {
 	target.NoDiscovery
-	Name           []string `help:"A DNS name or IP address by which clients reach this host. Can be repeated." placeholder:"HOST"`
+	Name           []string `help:"A DNS name or IP address by which clients reach this host. Can be repeated." placeholder:"HOST" list:""`
 	Admin          string   `help:"Make this IAM user an administrator, write its credentials to /root/USER.env, and deactivate the initial access key." placeholder:"USER"`
 	Config         string   `help:"Merge this YAML file into the service's configuration. The file contains settings for \"keyward up\", or for \"keyward serve\" if you specify --node." placeholder:"FILE"`
 	Restore        *string  `group:"backup" help:"Restore data and settings from this backup file, or from the newest backup in this directory or s3://BUCKET/PREFIX. Existing data is moved aside." placeholder:"PATH"`

@@ -133,7 +133,7 @@ func (c *keyStoreReset) Run(ctx context.Context, env target.Env) error {
 
 type keyStoreOrphans struct {
 	repairFlags
-	Key []string `sep:"none" help:"Delete only the key material of this deleted KMS key. Also accepts a backing key ID. Can be repeated." absent:"all orphans" placeholder:"ID|ARN"`
+	Key []string `sep:"none" help:"Delete only the key material of this deleted KMS key. Also accepts a backing key ID. Can be repeated." absent:"all orphans" placeholder:"ID|ARN" list:""`
 }
 
 // Needs implements target.Command.
@@ -150,7 +150,7 @@ type keyStoreMove struct {
 	repairFlags
 	Backup           string   `xor:"target" required:"" help:"Restore this cluster backup to a new cluster with two HSMs." placeholder:"BACKUP-ID"`
 	Cluster          string   `xor:"target,subnets" required:"" help:"Use a cluster that is already restored." placeholder:"CLUSTER-ID"`
-	Subnet           []string `xor:"subnets" help:"A subnet for the new cluster. Specify at least two, in different zones." absent:"two subnets with free addresses" placeholder:"SUBNET-ID"`
+	Subnet           []string `xor:"subnets" help:"A subnet for the new cluster. Specify at least two, in different zones." absent:"two subnets with free addresses" placeholder:"SUBNET-ID" list:""`
 	AllowMissingKeys bool     `help:"Move even if the new cluster lacks the key material of some KMS keys, which then become Unavailable."`
 	KeepPassword     bool     `help:"Keep the kmsuser password that is stored in KMS, so that no HSM admin is needed. Works only if the key store is down and has not connected since the backup."`
 	hsmadmin.LoginFlags

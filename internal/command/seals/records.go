@@ -32,20 +32,20 @@ type recordsCheck struct {
 }
 
 type recordsAccept struct {
-	Hashes []string `arg:"" optional:"" name:"hash" help:"The record hashes printed by \"admin records check\"."`
+	Hashes []string `arg:"" optional:"" name:"hash" help:"The record hashes printed by \"admin records check\"." list:""`
 	Older  bool     `help:"Accept all records written before the last root key rotation. Records that schedule the deletion of an HSM key are skipped."`
 	All    bool     `help:"Accept all records, even though some may be forged. Records that schedule the deletion of an HSM key are skipped."`
 	recordsFlags
 }
 
 type recordsRemove struct {
-	Hashes     []string `arg:"" name:"hash" help:"The record hashes printed by \"admin records check\"."`
+	Hashes     []string `arg:"" name:"hash" help:"The record hashes printed by \"admin records check\"." list:""`
 	AcceptLoss bool     `help:"Remove records that cannot be decoded, even if keys may be lost with them."`
 	recordsFlags
 }
 
 type recordsRestore struct {
-	Hashes     []string `arg:"" name:"hash" help:"The record hashes printed by \"admin records check\"."`
+	Hashes     []string `arg:"" name:"hash" help:"The record hashes printed by \"admin records check\"." list:""`
 	File       string   `required:"" help:"The newest complete backup of this installation." placeholder:"FILE" s3:""`
 	AcceptLoss bool     `help:"Restore a setting even if a root key rotation after the backup may have changed it."`
 	cli.S3Flag

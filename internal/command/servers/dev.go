@@ -40,7 +40,7 @@ type DevCommand struct {
 
 	Listen      string   `help:"The API's address and port. Port 0 selects a free port." absent:"127.0.0.1:4766, or a free port with a command" placeholder:"ADDR"`
 	HTTPS       bool     `name:"https" help:"Serve HTTPS with a certificate from a temporary CA."`
-	TLSNames    []string `name:"tls-name" help:"Add a host name or IP address to the certificate. Implies --https. Can be repeated." placeholder:"HOST"`
+	TLSNames    []string `name:"tls-name" help:"Add a host name or IP address to the certificate. Implies --https. Can be repeated." placeholder:"HOST" list:""`
 	ConsoleHost string   `help:"Also serve the console at this host name without HTTPS." placeholder:"HOST"`
 	cli.LogFlags
 }

@@ -47,20 +47,20 @@ type endpointFlags struct {
 	XKSCA      string        `group:"hsms" name:"xks-ca" help:"Trust the CAs in this PEM file for external key store proxies, in addition to the system CAs. Changes apply without a restart." placeholder:"FILE"`
 	XKSTimeout time.Duration `group:"hsms" name:"xks-timeout" help:"The timeout for requests to an external key store proxy." default:"250ms" placeholder:"DURATION"`
 
-	IssuerHosts []string `group:"accounts" help:"Allow identity providers in any account to use these internal host names, addresses or networks, such as k8s.example.com,10.0.5.0/24." absent:"only the management account can use internal providers" env:"KEYWARD_ISSUER_HOSTS" placeholder:"HOST"`
+	IssuerHosts []string `group:"accounts" help:"Allow identity providers in any account to use these internal host names, addresses or networks, such as k8s.example.com,10.0.5.0/24." absent:"only the management account can use internal providers" env:"KEYWARD_ISSUER_HOSTS" placeholder:"HOST" list:""`
 
-	TrustedProxies []string `group:"network" help:"The IP addresses or networks of load balancers that report their clients' addresses, such as 10.0.0.5,10.0.1.0/28. Requires --proxy-headers." placeholder:"ADDR"`
-	ProxyHeaders   []string `group:"network" help:"The headers that the trusted proxies set: proxy-protocol, x-forwarded-for, or x-forwarded-for,x-forwarded-proto. All others are ignored." placeholder:"NAME"`
+	TrustedProxies []string `group:"network" help:"The IP addresses or networks of load balancers that report their clients' addresses, such as 10.0.0.5,10.0.1.0/28. Requires --proxy-headers." placeholder:"ADDR" list:""`
+	ProxyHeaders   []string `group:"network" help:"The headers that the trusted proxies set: proxy-protocol, x-forwarded-for, or x-forwarded-for,x-forwarded-proto. All others are ignored." placeholder:"NAME" list:""`
 
 	ConsoleHost string `group:"network" help:"The host name of a TLS proxy in front of /console/ and /metrics." placeholder:"HOST"`
 	TLSCert     string `group:"tls" name:"tls-cert" help:"Serve TLS with the certificate in this PEM file." placeholder:"FILE"`
 	TLSKey      string `group:"tls" name:"tls-key" help:"The PEM file with the private key of --tls-cert." placeholder:"FILE" setting:"secret-file"`
 
 	TLSSelfSigned bool     `group:"tls" name:"tls-self-signed" help:"Serve TLS with the installation's own CA. Clients must trust the CA certificate, endpoint.crt, which \"up\" writes to the data directory, and \"serve\" to --endpoint-dir."`
-	TLSNames      []string `group:"tls" name:"tls-name" help:"Add a host name or IP address to the self-signed certificate, such as that of a load balancer. Can be repeated." placeholder:"HOST"`
+	TLSNames      []string `group:"tls" name:"tls-name" help:"Add a host name or IP address to the self-signed certificate, such as that of a load balancer. Can be repeated." placeholder:"HOST" list:""`
 
 	ACMEDirectory  string   `group:"tls" name:"acme-directory" help:"Obtain and renew the certificate from this ACME directory URL, and accept the CA's terms of service. The CA must be able to reach the API on port 443." placeholder:"URL"`
-	ACMENames      []string `group:"tls" name:"acme-name" help:"A host name for the ACME certificate. Can be repeated." placeholder:"HOST"`
+	ACMENames      []string `group:"tls" name:"acme-name" help:"A host name for the ACME certificate. Can be repeated." placeholder:"HOST" list:""`
 	ACMECA         string   `group:"tls" name:"acme-ca" help:"The PEM file with the root certificate of a private ACME CA." placeholder:"FILE"`
 	ACMEEmail      string   `group:"tls" name:"acme-email" help:"The contact address of the ACME account." placeholder:"ADDRESS"`
 	ACMEBindingID  string   `group:"tls" name:"acme-eab-id" help:"The key ID, if the ACME CA requires an external account binding." placeholder:"ID"`

@@ -184,7 +184,7 @@ func objection(key xks.Key, namesakes int) string {
 
 type xksDisable struct {
 	proxyFolder
-	Keys []string `arg:"" optional:"" name:"key" help:"The labels of the keys to disable. Omit to disable the whole key store."`
+	Keys []string `arg:"" optional:"" name:"key" help:"The labels of the keys to disable. Omit to disable the whole key store." list:""`
 }
 
 // Run changes the settings before it looks for mistyped labels, so it also works while the HSMs do not.
@@ -232,7 +232,7 @@ func keysOrStore(keys []string) string {
 
 type xksEnable struct {
 	proxyFolder
-	Keys []string `arg:"" optional:"" name:"key" help:"The labels of the keys to enable. Omit to enable the key store; individually disabled keys stay disabled."`
+	Keys []string `arg:"" optional:"" name:"key" help:"The labels of the keys to enable. Omit to enable the key store; individually disabled keys stay disabled." list:""`
 }
 
 // Run also prints what remains disabled.
