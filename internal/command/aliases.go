@@ -1,7 +1,10 @@
 package command
 
 import (
+	"errors"
 	"fmt"
+	"regexp"
+	"strconv"
 	"strings"
 
 	"github.com/alecthomas/kong"
@@ -65,6 +68,27 @@ func showStandardNames(root *kong.Node) {
 		*aliases = []string{*name}
 		*name = r.standard
 	}
+}
+
+// withStandardNames replaces the original names in an error of the parser. command is the last
+// command that the parser recognized.
+func withStandardNames(err error, command *kong.Node) error {
+	path := cli.CommandPath(command)
+	text := err.Error()
+
+	for _, r := range renames {
+		child, isChild := strings.CutPrefix(r.command, path+" ")
+		switch {
+		case r.flag == "" && isChild: // in a suggestion
+			text = strings.ReplaceAll(text, strconv.Quote(child), strconv.Quote(r.standard))
+		case r.flag == "" && r.command == path:
+			text = strings.Replace(text, command.Name+" ("+r.standard+")", r.standard, 1)
+		case r.command == path:
+			text = strings.Replace(text, fmt.Sprintf(`"--%s", "--%s"`, r.flag, r.standard), `"--`+r.flag+`"`, 1)
+			text = regexp.MustCompile(`--`+r.flag+`([^\w-]|$)`).ReplaceAllString(text, "--"+r.standard+"$1")
+		}
+	}
+	return errors.New(text)
 }
 
 // invocation returns a command's words, starting with "keyward".

@@ -21,6 +21,7 @@ import (
 	"keyward/internal/command/backups"
 	"keyward/internal/command/cli"
 	"keyward/internal/command/clock"
+	"keyward/internal/command/completion"
 	"keyward/internal/command/daemon"
 	"keyward/internal/command/doctor"
 	"keyward/internal/command/drill"
@@ -144,6 +145,10 @@ func run(ctx context.Context, parser *kong.Kong, env cli.Env) (status int) {
 		if again, failed := parser.Parse(cli.Retyped(args)); failed == nil {
 			parsed, err = again, nil
 		}
+	}
+	if group := completion.IncompleteGroup(err); group != nil {
+		printGroupHelp(ctx, env, group)
+		return 2
 	}
 	if err == nil {
 		err = cli.ReadValues(parsed, &env)

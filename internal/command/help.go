@@ -70,6 +70,14 @@ func (c *helpCommand) Run(ctx context.Context, env cli.Env) error {
 	return cli.ExitStatus(run(ctx, parser, env))
 }
 
+// printGroupHelp responds to a group without a subcommand. It uses standard error, because a script
+// may be waiting for a subcommand's output.
+func printGroupHelp(ctx context.Context, env cli.Env, group *kong.Node) {
+	env.Args = append(strings.Fields(cli.CommandPath(group)), "--help")
+	env.Stdout = env.Stderr
+	Run(ctx, env)
+}
+
 // printHelp is the parser's kong.HelpPrinter.
 func printHelp(options kong.HelpOptions, parsed *kong.Context) error {
 	root := parsed.Model.Node

@@ -69,7 +69,7 @@ const exitStatuses = `
 | 1 | admin ready, admin trail verify, admin restore --check, pkcs11 check, device check, drill check | the check found a problem |
 | 1 | wait | the timeout expired, or the resource failed or settled in a state other than the requested one |
 | %d | doctor | a key store is broken, or requests fail because of a key's state |
-| 2 | all | an invalid command line |
+| 2 | all | an invalid command line, or a group of commands without a subcommand |
 | %d | doctor | a key store or the installation is at risk |
 | %d | doctor | no problem was found, but some checks could not run |
 | %d | admin backup | the backup was written, but contains corrupted records or may be missing a cluster's newest keys |

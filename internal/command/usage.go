@@ -16,9 +16,9 @@ import (
 // misused adds the next command to an error of the parser: the command that the operator meant, or the help of the command that
 // was recognised.
 func misused(app *kong.Application, args []string, err error) error {
-	err = withoutValues(withoutSecrets(err), args)
-	showStandardNames(app.Node)
 	command, rest := completion.Descend(app.Node, args)
+	err = withStandardNames(withoutValues(withoutSecrets(err), command, args), command)
+	showStandardNames(app.Node)
 	if len(rest) > 0 {
 		for _, meant := range command.Children {
 			if slices.Contains(strings.Split(meant.Tag.Get("meant"), ","), rest[0]) {
@@ -34,7 +34,7 @@ func misused(app *kong.Application, args []string, err error) error {
 
 // withoutValues removes flag values from an error of the parser. A value may be a secret, such as the text of a key instead of the
 // path of its file.
-func withoutValues(err error, args []string) error {
+func withoutValues(err error, command *kong.Node, args []string) error {
 	if slices.ContainsFunc(args, func(arg string) bool { return strings.Contains(arg, "-----BEGIN ") }) {
 		return errors.New("expected a file path, not the contents of a certificate or key: save the contents to a file")
 	}
@@ -55,10 +55,25 @@ func withoutValues(err error, args []string) error {
 				return fmt.Errorf("a flag contains a typographic dash instead of hyphens: use %s", flag)
 			}
 		case unexpected && flag != "":
-			return fmt.Errorf("unexpected argument after %s; quote values that contain spaces", flag)
+			return fmt.Errorf("unexpected argument after %s; %s", flag, adviceForValues(command, flag))
 		}
 	}
 	return err
+}
+
+// adviceForValues explains how to pass several words to a flag.
+func adviceForValues(command *kong.Node, typed string) string {
+	const quote = "quote values that contain spaces"
+
+	flag := cli.FlagNamed(slices.Concat(command.AllFlags(false)...), strings.TrimLeft(typed, "-"))
+	switch {
+	case flag != nil && cli.IsList(flag.Value):
+		return fmt.Sprintf("separate its values with commas, as in %s A,B", typed)
+	case flag != nil && flag.IsCumulative():
+		return "repeat the flag for each value, and " + quote
+	default:
+		return quote
+	}
 }
 
 // withoutSecrets removes passwords from an error of the parser, which quotes the arguments.

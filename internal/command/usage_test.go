@@ -1,6 +1,7 @@
 package command
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -21,6 +22,44 @@ func TestHintsAtAdmin(t *testing.T) {
 	} {
 		if _, stderr, status := keyward(t, line); status != 2 || !strings.HasSuffix(stderr, "hint: "+want+"\n") {
 			t.Errorf("%s gives status %d and %s", line, status, stderr)
+		}
+	}
+}
+
+func TestGroupsShowTheirHelp(t *testing.T) {
+	groups := []string{"admin", "cloudhsm-cli user", "cloudhsm-cli quorum token-sign"}
+	for _, command := range NewParser(cli.Env{}).Model.Leaves(false) {
+		if group := command.Parent; group.Parent != nil && group.DefaultCmd == nil {
+			groups = append(groups, cli.CommandPath(group))
+		}
+	}
+
+	slices.Sort(groups)
+	for _, group := range slices.Compact(groups) {
+		help, _, _ := keyward(t, group+" --help")
+		if stdout, stderr, status := keyward(t, group); status != 2 || stdout != "" || stderr != help {
+			t.Errorf("%s: want status 2 and the help on standard error, got %d:\n%s", group, status, stderr)
+		}
+	}
+}
+
+func TestUsageErrors(t *testing.T) {
+	for line, want := range map[string]string{
+		"admin restore-keys --key A B":             "commas, as in --key A,B\n",
+		"key-store delete-orphans Store --key=A B": "commas, as in --key A,B\n",
+		"admin restore-keys --label A B":           "repeat the flag for each value, and quote",
+		"admin restore-keys --file my backup.kwb":  "--file; quote values",
+		"admin machin":                        `did you mean "hsm-hosts"?`,
+		"admin sign-in readmi":                `did you mean "unblock"?`,
+		"admin locate-key":                    "keyward: admin locate-key: specify",
+		"admin cluster-copies --missing-from": "--missing-from needs a value",
+		"admin rotate-root-key --adop":        `did you mean "--enable-integrity"?`,
+		"load --duration soon":                "keyward: --duration: ",
+		"load --dur":                          `one of "--duration"?`,
+		"key-store connect":                   "hint: keyward key-store connect --help",
+	} {
+		if _, stderr, status := keyward(t, line); status != 2 || !strings.Contains(stderr, want) {
+			t.Errorf("%s: want status 2 and %q, got %d: %s", line, want, status, stderr)
 		}
 	}
 }

@@ -19,6 +19,8 @@ import (
 	"strings"
 
 	"golang.org/x/term"
+
+	"keyward/internal/command/completion"
 )
 
 // Exit statuses.
@@ -177,10 +179,16 @@ func (e *Env) print(text string) int {
 }
 
 // usage prints an error in the command line, with one line of usage as AWS's CLI does. All commands and options would move the
-// error out of sight.
+// error out of sight. A group without a subcommand gets its help instead.
 func (e *Env) usage(err error) int {
+	wrong, ok := errors.AsType[*usageError](err)
+	if ok && completion.IncompleteGroup(err) != nil {
+		_, _ = fmt.Fprint(e.Stderr, wrong.usage)
+		return exitUsage
+	}
+
 	_, _ = fmt.Fprintf(e.Stderr, "error: %v\n", err)
-	if wrong, ok := errors.AsType[*usageError](err); ok {
+	if ok {
 		usage, _, _ := strings.Cut(wrong.usage, "\n\n")
 		_, _ = fmt.Fprintf(e.Stderr, "\n%s\n\nFor more information, try '--help'.\n", usage)
 	}
