@@ -13,6 +13,7 @@ import (
 
 	"github.com/creack/pty"
 
+	"keyward/internal/command/cli"
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/must"
 	"keyward/internal/keywardtest/shell"
@@ -63,7 +64,10 @@ func newHostWith(t *testing.T, network machines, deb, prepare string) host {
 	dir := t.TempDir()
 	h := host{bootMachine(t, network, dir, deb, "the machine is running"), dir + "/changes"}
 
-	h.sh(prepare + "\n" + guide(t, "install") +
+	// deb may be another release than the guide's.
+	install := strings.Replace(guide(t, "install"), "keyward_"+cli.Release+"*", "keyward_*", 1)
+
+	h.sh(prepare + "\n" + install +
 		`echo "tmpfs /var/backups/keyward tmpfs uid=$(id -u keyward),mode=0700,nofail 0 0" >>/etc/fstab` + "\n" +
 		guide(t, "mount"))
 	return h

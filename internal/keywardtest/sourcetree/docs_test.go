@@ -33,7 +33,8 @@ func TestChangelogNamesTheRelease(t *testing.T) {
 func TestPagesNameTheRelease(t *testing.T) {
 	version := regexp.MustCompile(`(?:keyward[-:_]|Version |[vV]ersion: )(\d+\.\d+\.\d+)`)
 	for _, path := range []string{"README.md", "docs/getting-started/install.md", "docs/testing/local-kms.md", "docs/testing/seed-files.md",
-		"docs/high-availability/kubernetes.md", "charts/keyward/Chart.yaml"} {
+		"docs/high-availability/kubernetes.md", "charts/keyward/Chart.yaml",
+		"docs/operations/production.md", "docs/high-availability/scale-out.md"} {
 		names := version.FindAllStringSubmatch(strings.Join(lines(t, path), "\n"), -1)
 		if len(names) == 0 {
 			t.Errorf("%s names no version", path)
@@ -44,6 +45,19 @@ func TestPagesNameTheRelease(t *testing.T) {
 			}
 		}
 	}
+}
+
+// A directory may also contain an earlier release, and the shell sorts 0.9.0 after 0.10.0.
+func TestPagesSelectOneRelease(t *testing.T) {
+	anyRelease := regexp.MustCompile(`keyward[-_]?\*\S*\.(deb|tar|tgz)`)
+
+	walk(t, ".md", func(path string) {
+		for _, line := range lines(t, path) {
+			if pattern := anyRelease.FindString(line); pattern != "" && path != "CHANGELOG.md" {
+				t.Errorf("%s: %s matches every release; put the version before the *", path, pattern)
+			}
+		}
+	})
 }
 
 // TestDependenciesHaveReasons compares the direct dependencies in go.mod, and those of the console, with docs/development/dependencies.md.
