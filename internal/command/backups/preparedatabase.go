@@ -39,9 +39,9 @@ func (c *chartInit) Run(ctx context.Context, env target.Env) error {
 		return err
 	}
 
-	empty, err := installation.IsUnused(ctx, c.Database)
+	empty, err := awaitDatabase(ctx, env, c.Database)
 	if err != nil {
-		return fmt.Errorf("reading the database: %w", err)
+		return err
 	}
 	if !empty {
 		if err := installation.TrySeal(ctx, config); err != nil {
@@ -51,7 +51,7 @@ func (c *chartInit) Run(ctx context.Context, env target.Env) error {
 		return err
 	}
 
-	if err := c.requireNoBackups(ctx); err != nil {
+	if err := c.requireNoBackups(ctx, env); err != nil {
 		return err
 	}
 	created, err := installation.Open(ctx, config, installation.Options{Mode: installation.Start})
@@ -67,12 +67,17 @@ func (c *chartInit) Run(ctx context.Context, env target.Env) error {
 }
 
 // requireNoBackups recognizes a lost database when the chart is installed again.
-func (c *chartInit) requireNoBackups(ctx context.Context) error {
+func (c *chartInit) requireNoBackups(ctx context.Context, env target.Env) error {
 	if c.Backups == "" {
 		return nil
 	}
 
-	found, err := c.Storage().HasBackups(ctx, c.Backups)
+	var found bool
+	err := retryDuringOutage(ctx, env, func() (err error) {
+		found, err = c.Storage().HasBackups(ctx, c.Backups)
+		return err
+	})
+
 	switch {
 	case err != nil:
 		return cli.Hinted(fmt.Errorf("looking for earlier backups: %w", err), "check the chart's backup values")
@@ -100,9 +105,9 @@ func (*chartRestore) Needs() target.Needs { return target.Needs{Discovery: targe
 
 // Run restores the backup, unless the request is left over from an earlier restore.
 func (c *chartRestore) Run(ctx context.Context, env target.Env) error {
-	empty, err := installation.IsUnused(ctx, c.Database)
+	empty, err := awaitDatabase(ctx, env, c.Database)
 	if err != nil {
-		return fmt.Errorf("reading the database: %w", err)
+		return err
 	}
 
 	done, err := c.isDone(ctx, env, empty)

@@ -109,6 +109,16 @@ func TestErrorResponses(t *testing.T) {
 	}
 }
 
+func TestOutages(t *testing.T) {
+	for status, want := range map[int]bool{403: false, 404: false, 500: true, 503: true} {
+		b := serve(t, func(w http.ResponseWriter, _ *http.Request) { refuse(w, status, "Code") })
+
+		if _, err := b.List(t.Context()); errors.Is(err, ErrOutage) != want {
+			t.Errorf("status %d: got %v, want an outage: %t", status, err, want)
+		}
+	}
+}
+
 func TestConnectionFailures(t *testing.T) {
 	server := httptest.NewTLSServer(http.NotFoundHandler())
 	defer server.Close()

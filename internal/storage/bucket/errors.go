@@ -18,6 +18,14 @@ import (
 // ErrArchived means that an object is in a storage class such as Glacier.
 var ErrArchived = errors.New("the object is archived; make it readable with aws s3api restore-object")
 
+// ErrOutage means that every attempt of a request failed with a temporary error.
+var ErrOutage = errors.New("the S3 server is unavailable")
+
+// outageError matches ErrOutage, and keeps its own message.
+type outageError struct{ error }
+
+func (outageError) Is(target error) bool { return target == ErrOutage }
+
 var errIncompleteList = errors.New("the server returned an incomplete list")
 
 // ResponseError is an error response from the server.
@@ -90,14 +98,21 @@ func (b *Bucket) failure(ctx context.Context, operation, name string, err error)
 		err = fs.ErrNotExist
 	case r != nil && r.Code == "InvalidObjectState":
 		err = ErrArchived
+	case isTemporary(err):
+		err = outageError{b.redacted(err)}
 	default:
-		err = errors.New(terminal.Visible(b.config.redact(b.explain(err))))
+		err = b.redacted(err)
 	}
 
 	if mistake != "" {
 		err = fmt.Errorf("%w (%s)", err, mistake)
 	}
 	return fmt.Errorf("%s %s: %w", operation, b.URL(name), err)
+}
+
+// redacted returns an explanation of err without any credentials.
+func (b *Bucket) redacted(err error) error {
+	return errors.New(terminal.Visible(b.config.redact(b.explain(err))))
 }
 
 func (b *Bucket) explain(err error) string {

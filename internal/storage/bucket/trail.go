@@ -29,9 +29,6 @@ const (
 var ErrUnknownOwner = errors.New("the bucket must belong to the caller's account, " +
 	"but AWS STS did not return the account ID")
 
-// ErrOutage means that every attempt of a TrailClient request failed with a temporary error.
-var ErrOutage = errors.New("the S3 server is unavailable")
-
 var awsHost = regexp.MustCompile(`(?i)\.(amazonaws\.com(\.cn)?|api\.aws)\.?$`)
 
 // TrailClient uploads audit log files. It implements cloudtrail.Objects.
