@@ -47,6 +47,8 @@ type Request struct {
 	Export *Export
 	// Release is stored in the backup, for example "keyward 0.1.0".
 	Release string
+	// RestoreRequest is optional: the Restoration.Request of a restore that has not recorded it.
+	RestoreRequest string
 	// Call calls an operation of the running installation, with the access key that has the ID AccessKeyID.
 	Call        func(ctx context.Context, operation string, in, out any) error
 	AccessKeyID string

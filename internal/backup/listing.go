@@ -51,6 +51,8 @@ type Listing struct {
 	Skipped []File
 
 	files []File // including superseded ones, which may connect two series
+
+	omittedRequests []string // the lineage.Request of superseded full backups that are not in files
 }
 
 // Choice returns the file to restore, or false if the operator must choose.
@@ -60,11 +62,6 @@ func (l *Listing) Choice() (File, bool) {
 		return File{}, false
 	}
 	return files[0], true
-}
-
-// HasRequest reports whether a file is from an installation that this Restoration.Request restored.
-func (l *Listing) HasRequest(request string) bool {
-	return slices.ContainsFunc(l.files, func(f File) bool { return f.lineage.Request == request })
 }
 
 // contenders returns the candidates without the corrupted or archived files that seem to precede one of

@@ -53,6 +53,7 @@ func (w *writer) prove(ctx context.Context, root *rootkey.Ring) (err error) {
 		c.addFault("the installation", "some records cannot be read: "+unread.Error())
 	}
 	w.record.Lineage, _ = readLineage(ctx, c.Installation, w.record.ID) // without it, readers try the database
+	w.record.Lineage.adoptRequest(w.RestoreRequest, root)
 	if records, err := c.RecordsFingerprint(ctx); err == nil {
 		w.records = records.String()
 	}

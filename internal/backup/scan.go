@@ -221,6 +221,9 @@ func (s *scanner) read(ctx context.Context, path string) error {
 		if file.Problem != "" {
 			s.listing.Skipped = append(s.listing.Skipped, file)
 		}
+		if rec.Lineage != nil {
+			s.listing.omittedRequests = append(s.listing.omittedRequests, rec.Lineage.Request)
+		}
 		return nil
 	}
 

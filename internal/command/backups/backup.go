@@ -178,6 +178,8 @@ func (c *BackupCommand) request(env target.Env, i *target.Connection, accessKeyI
 		},
 		Passphrase: c.typed,
 		Storage:    c.Storage(),
+
+		RestoreRequest: env.Getenv("KEYWARD_RESTORE_REQUEST"),
 	}
 }
 

@@ -8,12 +8,10 @@ import (
 	"syscall"
 	"time"
 
-	"keyward/internal/backup"
 	"keyward/internal/base/delay"
 	"keyward/internal/command/cli"
 	"keyward/internal/command/target"
 	"keyward/internal/installation"
-	"keyward/internal/pkcs11/device"
 	"keyward/internal/server"
 	"keyward/internal/storage/postgres"
 )
@@ -117,7 +115,8 @@ func (c *chartRestore) Run(ctx context.Context, env target.Env) error {
 	case done && empty:
 		return cli.Hinted(
 			errors.New("the database is empty, but this restore.id was already used; nothing was restored"),
-			"to restore again, choose a new restore.id",
+			"to restore the newest backup, choose a new restore.id, "+
+				"and make sure that restore.from and restore.args do not select an earlier one",
 		)
 	case done:
 		_, err = fmt.Fprintln(env.Stdout, "This restore.id was already used, so nothing was restored.")
@@ -149,7 +148,7 @@ func (c *chartRestore) Run(ctx context.Context, env target.Env) error {
 }
 
 // isDone reports whether the request was carried out before. The chart cannot tell if Helm died
-// during the restore, or if it was only rendered.
+// during the restore, if the namespace was lost, or if it was only rendered.
 func (c *chartRestore) isDone(ctx context.Context, env target.Env, empty bool) (bool, error) {
 	switch {
 	case c.Done || c.Request == "":
@@ -157,25 +156,8 @@ func (c *chartRestore) isDone(ctx context.Context, env target.Env, empty bool) (
 	case !empty:
 		request, err := installation.RestoreRequest(ctx, c.Database)
 		return request == c.Request, err
-	case c.History == "":
-		return false, nil
-	}
-
-	listing, err := backup.ListDirectory(ctx, backup.Restoration{
-		File: c.History, Storage: c.Storage(), PassphraseFile: c.PassphraseFile, SealConfig: c.SealConfig(),
-		Progress: cli.CommandProgress(env.Stderr).Begin,
-	})
-	switch {
-	case err == nil:
-		return listing.HasRequest(c.Request), nil
-	case device.CauseOf(err) == device.LoginRefused: // the restore would try the PIN again
-		return false, err
-	case errors.Is(err, backup.ErrNoBackups):
-		return false, nil
-	default: // the destination may be lost too, and the backup may be elsewhere
-		err = fmt.Errorf("could not check whether this restore.id was already used: %w", err)
-		env.ReportWarnings([]error{err})
-		return false, nil
+	default:
+		return c.isInHistory(ctx, env)
 	}
 }
 
