@@ -24,7 +24,7 @@ databaseCA:
   key: ca.crt
 
 # When to create a new installation in an empty database: during "install", "never", or "always"
-# when a pod starts. With Argo CD or "helm template", set "never" after the first installation.
+# when a pod starts. Set "never" after the first installation. restore.id implies "never".
 initialize: install
 
 # The number of nodes behind the Service.
@@ -64,7 +64,7 @@ hsms:
 backup:
   bucket: "" # s3://BUCKET/PREFIX
   s3Config: s3.env # the key in the Secret with the bucket's endpoint and credentials
-  claim: "" # an existing PersistentVolumeClaim with the access mode ReadWriteMany
+  claim: "" # an existing PersistentVolumeClaim (ReadWriteMany); it is deleted with its namespace
   schedule: "0 3 * * *"
   keep: 14 # nightly backups; 0 keeps all
   resources: # also for restores

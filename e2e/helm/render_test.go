@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -97,6 +98,7 @@ func TestRenderedValues(t *testing.T) {
 		{"initialize: never", "KEYWARD_NO_INIT", "prepare-database"},
 		{"backup: {claim: backups}", "backup-nightly", "backup-first"},
 		{"{backup: {claim: backups}, restore: {id: 1}}", "KEYWARD_RESTORE_HISTORY", "helm.sh/hook"},
+		{"{initialize: always, restore: {id: 1, from: a}}", "KEYWARD_NO_INIT", "- init"},
 		{"hsms: {replicas: null}", "kind: PersistentVolumeClaim", "keyward-hsms"},
 		{"env: [{name: KEYWARD_DATABASE, valueFrom: {secretKeyRef: {name: pg, key: uri}}}]", "key: uri", "key: database"},
 		{"{databaseCA: {secret: pg}, env: [{name: PGSSLMODE, value: verify-ca}]}", "verify-ca", "verify-full"},
@@ -149,6 +151,24 @@ func TestAllResources(t *testing.T) {
 		}
 		if got := strings.Contains(fmt.Sprint(r.Spec), "mesh:job"); got != strings.HasSuffix(r.Kind, "Job") {
 			t.Errorf("%s %s has the annotation for Jobs: %t", r.Kind, r.Metadata.Name, got)
+		}
+	}
+}
+
+// TestRestoreInBothModes checks that Helm's hook and the rendered Job have the same safeguards.
+func TestRestoreInBothModes(t *testing.T) {
+	const only = "--show-only=templates/database.yaml"
+	hooks := resources(t, allResources, only, "--is-upgrade")
+	hook := hooks[slices.IndexFunc(hooks, func(r resource) bool { return r.Kind == "Job" })]
+
+	if rendered := resources(t, allResources, only)[0]; !reflect.DeepEqual(hook.Spec, rendered.Spec) {
+		t.Errorf("the hook is\n%v\nbut the rendered Job is\n%v", hook.Spec, rendered.Spec)
+	}
+
+	request := regexp.MustCompile(`name:KEYWARD_RESTORE_REQUEST value:\w+`).FindString(fmt.Sprint(hook.Spec))
+	for _, r := range resources(t, allResources, "--show-only=templates/backups.yaml") {
+		if request == "" || !strings.Contains(fmt.Sprint(r.Spec), request) {
+			t.Errorf("%s lacks the variable %q", r.Metadata.Name, request)
 		}
 	}
 }

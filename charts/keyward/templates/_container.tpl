@@ -76,13 +76,18 @@ volumeMounts:
 {{- end }}
 {{- if .node }}
 - { name: KEYWARD_ENDPOINT_DIR, value: /tmp/endpoint }
-{{- if ne $values.initialize "always" }}
+{{- /* In a rendered chart, the nodes start together with the restore, and must not overtake it. */}}
+{{- if or (ne $values.initialize "always") $values.restore.id }}
 - { name: KEYWARD_NO_INIT, value: "true" }
 {{- end }}
 {{- with $values.outageGrace }}
 - { name: KEYWARD_OUTAGE_GRACE, value: {{ quote . }} }
 - { name: KEYWARD_OUTAGE_DIR, value: /var/lib/keyward/outage }
 {{- end }}
+{{- end }}
+{{- /* 0.9.0 did not record the ID in the database, so the backups get it from here. */}}
+{{- if and $values.restore.id (hasPrefix "backup-" .component) }}
+- { name: KEYWARD_RESTORE_REQUEST, value: {{ include "keyward.restoreRequest" .root | quote }} }
 {{- end }}
 {{- if eq .component "hsms" }}
 - name: KEYWARD_HSM_ADDRESS

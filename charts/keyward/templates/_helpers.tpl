@@ -69,6 +69,16 @@ reports a difference unless it has the fields that the API server adds.
 {{- if .Values.backup.claim }}/backups{{ else }}{{ .Values.backup.bucket }}{{ end -}}
 {{- end }}
 
+{{- define "keyward.restoreID" -}}
+{{- $id := .Values.restore.id -}}
+{{- kindIs "string" $id | ternary $id (toJson $id) -}}
+{{- end }}
+
+{{/* Identifies restore.id in the database and in backups. */}}
+{{- define "keyward.restoreRequest" -}}
+{{- include "keyward.restoreID" . | sha256sum | trunc 12 -}}
+{{- end }}
+
 {{- define "keyward.s3Config" -}}
 /etc/keyward/{{ .Values.backup.s3Config }}
 {{- end }}

@@ -12,13 +12,17 @@ rendered chart, it is an ordinary resource, which all tools treat alike.
 {{- $retries := 0 -}}
 
 {{- if $restore.id -}}
-{{- $id := kindIs "string" $restore.id | ternary $restore.id (toJson $restore.id) -}}
-{{- $request := sha256sum $id | trunc 12 -}}
+{{- /*
+A used ID is recorded in the restored database and in its backups, which outlive the namespace.
+Helm also leaves a receipt. A rendered one would be applied before the Job has run.
+*/ -}}
+{{- $request := include "keyward.restoreRequest" . -}}
 {{- $receipt := printf "%s-restored-%s" (include "keyward.name" .) $request -}}
 {{- $done := dict "configMapKeyRef" (dict "name" $receipt "key" "done" "optional" true) -}}
-{{- $env := list
+{{- $_ := set $pod "env" (list
   (dict "name" "KEYWARD_RESTORE_DONE" "valueFrom" $done)
-  (dict "name" "KEYWARD_RESTORE_REQUEST" "value" $request) -}}
+  (dict "name" "KEYWARD_RESTORE_REQUEST" "value" $request)
+  (dict "name" "KEYWARD_RESTORE_HISTORY" "value" $backups)) -}}
 
 {{- $from := $restore.from | default $backups | required "set restore.from to the backups' location" -}}
 {{- $nodes := printf "--nodes=%s:4766" (include "keyward.app" (list . "nodes")) -}}
@@ -36,13 +40,9 @@ metadata:
     helm.sh/hook: pre-install,pre-upgrade
     helm.sh/hook-weight: "1"
 data:
-  id: {{ toJson $id }}
+  id: {{ include "keyward.restoreID" . | toJson }}
   done: "true"
-{{- else -}}
-{{- /* A receipt would be applied before the Job has run. The backups show instead if the ID was used. */ -}}
-{{- $env = append $env (dict "name" "KEYWARD_RESTORE_HISTORY" "value" $backups) -}}
 {{- end -}}
-{{- $_ := set $pod "env" $env -}}
 
 {{- else if not $hook -}}
 {{- /* Applying a failed Job again would not repeat it, so it retries until the cause is fixed. */ -}}
@@ -66,5 +66,11 @@ metadata: {{- include "keyward.metadata" (list . (sha256sum $template | printf "
 {{- end }}
 spec:
   backoffLimit: {{ $retries }}
+  {{- if not $retries }}
+  podFailurePolicy:
+    rules: # replace an evicted pod, which has committed either everything or nothing
+      - action: Ignore
+        onPodConditions: [{ type: DisruptionTarget, status: "True" }]
+  {{- end }}
   template: {{- $template | nindent 4 }}
 {{- end }}
