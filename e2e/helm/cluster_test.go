@@ -196,3 +196,15 @@ func (c *cluster) follow(marker string) string {
 	c.t.Log(out)
 	return out
 }
+
+// setValue adds a line with a top-level value to values.yaml, or replaces that value.
+func (c *cluster) setValue(line string) {
+	c.t.Helper()
+	c.run(`sed -i "/^${1%%:*}:/d" values.yaml; echo "$1" >>values.yaml`, line)
+}
+
+// documentedValue returns the line that the manual adds to values.yaml after a marker.
+func (c *cluster) documentedValue(marker string) string {
+	c.t.Helper()
+	return strings.TrimSpace(keywardtest.Script(keywardtest.Blocks(c.t, manual, marker, "yaml")))
+}

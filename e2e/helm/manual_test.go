@@ -29,6 +29,9 @@ func TestManual(t *testing.T) {
 
 func installForProduction(c *cluster) {
 	c.follow("install")
+	c.setValue(c.documentedValue("installed"))
+	c.follow("installed")
+	c.await("never", "helm get values keyward -o json | jq -r .initialize")
 	c.wantFullBackups(1)
 	c.follow("access")
 
@@ -41,6 +44,7 @@ func installForProduction(c *cluster) {
 }
 
 func addKeyStore(c *cluster) {
+	c.setValue(c.documentedValue("key-store"))
 	password := regexp.MustCompile(`\b[A-Z2-7]{20}\b`).FindString(c.follow("key-store"))
 	c.encrypt()
 
@@ -120,6 +124,7 @@ func restoreDatabase(c *cluster) {
 	c.wantStatus(1, upgrade+"--set restore.id=under-running-nodes")
 	c.wantEmptyDatabase()
 
+	c.setValue(c.documentedValue("restore"))
 	c.follow("restore")
 	c.run(decrypt)
 	c.encrypt()
@@ -136,6 +141,13 @@ func ignoreLeftoverRestore(c *cluster) {
 	c.run("kubectl logs job/keyward-database")
 	c.wantEmptyDatabase()
 
+	// Like the loss of the namespace, this leaves only the backups as evidence.
+	c.run("helm uninstall keyward; kubectl delete configmap -l app=keyward-database")
+	c.await("", "kubectl get pods -l '!job-name' -o name")
+	c.wantStatus(1, deploy)
+	c.wantEmptyDatabase()
+
+	c.setValue("restore: {id: second}")
 	c.follow("restore")
 	c.run(decrypt)
 }

@@ -35,7 +35,7 @@ func (c *cluster) createKeyStore() {
 func (c *cluster) sync(key, value string) {
 	c.t.Helper()
 
-	c.run(`sed -i "/^$1:/d" values.yaml; echo "$1: $2" >>values.yaml`, key, value)
+	c.setValue(key + ": " + value)
 	script := keywardtest.Script(keywardtest.Blocks(c.t, manual, "render", "sh"))
 	c.run(script)
 	c.run(script)
@@ -75,15 +75,23 @@ func TestRenderedChart(t *testing.T) {
 		c.wantFullBackups(0)
 	})
 
-	restore := func(c *cluster, id string) {
-		c.sync("restore", "{id: "+id+"}")
+	awaitRestore := func(c *cluster) {
 		c.run(awaitRollouts)
 		c.run("await keyward admin ready; keyward doctor --watch")
 		c.run(decrypt)
 	}
-	c.step("restore", func(c *cluster) {
-		c.run("lose_database; replace_pods -l app")
-		restore(c, "first")
+	c.step("restore that is evicted before the database runs", func(c *cluster) {
+		c.run("lose_database; replace_pods -l app; primary stop")
+		c.sync("restore", "{id: first}")
+
+		const running = "kubectl get pods -l app=keyward-database --field-selector status.phase=Running -o name"
+		c.await("1", running+" | wc -l")
+		c.run(`evict "$(` + running + ` | cut -d/ -f2)"`)
+		c.await("2", "kubectl get events --field-selector reason=SuccessfulCreate -o json | "+
+			`jq '[.items[].involvedObject.name | select(test("database"))] | group_by(.) | map(length) | max'`)
+
+		c.run("primary start")
+		awaitRestore(c)
 		c.encrypt()
 		c.awaitBackup()
 	})
@@ -97,7 +105,8 @@ func TestRenderedChart(t *testing.T) {
 		c.awaitJobs("Complete Complete Complete Failed")
 		c.wantEmptyDatabase()
 
-		restore(c, "second")
+		c.sync("restore", "{id: second}")
+		awaitRestore(c)
 	})
 }
 
