@@ -156,7 +156,9 @@ func TestDoctorLeadsToStrandedKeys(t *testing.T) {
 
 		p.rotate(rotating)
 		ofRotation := apitest.EncryptText(t, p.Installation, rotating)
-		ofNewKey := apitest.EncryptText(t, p.Installation, apitest.CreateKey(t, p.Installation))
+		newKey := must.Value(p.KMS().CreateKey(t.Context(), &kms.CreateKeyInput{MultiRegion: new(true)}))(t).KeyMetadata.KeyId
+		ofNewKey := apitest.EncryptText(t, p.Installation, newKey)
+		p.sh("aws kms replicate-key --replica-region eu-west-1 --key-id " + *newKey)
 		p.backUp()
 
 		goBack()
@@ -165,9 +167,14 @@ func TestDoctorLeadsToStrandedKeys(t *testing.T) {
 		p.failsWith("AccessDeniedException", p.Config(), &kms.DecryptInput{CiphertextBlob: ofNewKey})
 		p.follow("calls-missing-key")
 		apitest.CheckDecrypts(t, p.Installation, ofNewKey)
+		p.sh("fails aws kms describe-key --region eu-west-1 --key-id " + *newKey)
 
 		// A later success with other key material must not hide the failure.
 		p.failsWith("InvalidCiphertextException", p.Config(), &kms.DecryptInput{CiphertextBlob: ofRotation})
+		in := &kms.ReEncryptInput{CiphertextBlob: ofRotation, DestinationKeyId: apitest.CreateKey(t, p.Installation)}
+		if _, err := p.KMS().ReEncrypt(t.Context(), in); err == nil { // its destination is healthy
+			t.Fatal("ReEncrypt succeeds without the key material")
+		}
 		apitest.CheckDecrypts(t, p.Installation, older)
 		p.follow("calls-missing-material")
 		apitest.CheckDecrypts(t, p.Installation, ofRotation)
@@ -209,6 +216,13 @@ func TestDoctorLeadsToDeletedKeyWithReusedAlias(t *testing.T) {
 		if *named.KeyMetadata.KeyId != filepath.Base(*successor) {
 			t.Error("the alias has moved")
 		}
+
+		// Once the alias has belonged to the returned key, its removal may be the mistake.
+		p.sh("aws kms update-alias --alias-name " + alias + " --target-key-id " + *key + `
+			aws kms delete-alias --alias-name ` + alias)
+		p.failsWith("IncorrectKeyException", p.Config(), throughAlias)
+		p.follow("calls-alias")
+		must.Value(p.KMS().Decrypt(t.Context(), throughAlias))(t)
 	})
 }
 
@@ -312,6 +326,12 @@ func TestMissingKeysStayHidden(t *testing.T) {
 			fails 1 grep $key events
 			jq -e '[.Events[].CloudTrailEvent | fromjson] | length == 2 and
 				(map([.errorMessage, (.additionalEventData | map_values(length))]) | unique | length == 1)' events`)
+
+		// Anybody can write a ciphertext of the first version, which has no mark.
+		for _, ciphertext := range [][]byte{existing, deleted} {
+			forged := append([]byte{1}, ciphertext[1:]...)
+			p.failsWith("InvalidCiphertextException", team, &kms.DecryptInput{CiphertextBlob: forged})
+		}
 
 		err := operatorclient.New(team).Call(ctx, "TraceCiphertext", &operator.TraceCiphertextInput{Token: []byte("x")}, nil)
 		if apitest.ErrorCode(t, err) != "AccessDeniedException" {

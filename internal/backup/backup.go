@@ -378,6 +378,7 @@ func (w *writer) register(ctx context.Context) (begun operator.BeginBackupOutput
 
 	err = w.Call(ctx, "BeginBackup", &operator.BeginBackupInput{
 		FileId: aws.String(rand.Text()), Place: &w.place, Machine: &machine, Keep: new(int64(w.Keep)),
+		S3Config: operation.Optional(w.Storage.configPath()),
 	}, &begun)
 	w.record.ID = aws.ToString(begun.FileId)
 	return begun, err

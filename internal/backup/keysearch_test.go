@@ -12,7 +12,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
 	"keyward/internal/keywardtest/must"
-	"keyward/internal/operator"
+	"keyward/internal/keywardtest/wait"
 )
 
 func (s *site) revokeGrants(key usedKey) {
@@ -82,6 +82,10 @@ func TestOutdatedFileReturnsWhatItHas(t *testing.T) {
 		t.Errorf("the later changes are %+v, want the policy and the grants %v", outcome.Later, granted)
 	}
 
+	if outcome.Later.Deleted == nil {
+		t.Error("the key counts as in use, although the audit log shows its deletion")
+	}
+
 	// The newest backup now has the key, but only an older one has the rest of it.
 	s.backUp()
 	s.mustReturn(naming(key), s.to)
@@ -115,6 +119,42 @@ func TestSearchFindsImportedMaterial(t *testing.T) {
 	s.deleteKeys(key)
 	s.mustReturn(naming(key), s.to)
 	s.wantReturned(key)
+}
+
+// The import that set the expiration date leaves the audit log before the expiration does.
+func TestSearchRespectsForgottenImport(t *testing.T) {
+	t.Parallel()
+	s := startSite(t)
+	key := s.createImportedKey(nil)
+	s.backUp()
+
+	s.importMaterial(&key.id, new(time.Now().AddDate(0, 0, 80)))
+	s.advanceDays(81)
+	wait.For(t, "the expiration", func() bool { return s.state(key) == types.KeyStatePendingImport })
+	s.advanceDays(11)
+
+	outcome := must.Value(s.tryReturn(naming(key), s.to))(t)[key.id]
+	if outcome.Problem == "" || s.state(key) != types.KeyStatePendingImport {
+		t.Errorf("expired key material has returned: %+v", outcome)
+	}
+}
+
+func TestReturnFailsWhileRequestsNeedMore(t *testing.T) {
+	t.Parallel()
+	original := startSite(t)
+	key := original.createKey()
+	earlier := original.backUp()
+	unsaved := original.rotate(key)
+
+	s := original.restoreTo(earlier)
+	s.mustReturn(naming(key), s.to)
+
+	if s.decrypt(unsaved) == nil {
+		t.Fatal("the backup has the later rotation")
+	}
+	if outcome := must.Value(s.tryReturn(naming(key), s.to))(t)[key.id]; !outcome.Incomplete {
+		t.Errorf("the key counts as complete: %+v", outcome)
+	}
 }
 
 func TestSearchFindsKeysInHSMs(t *testing.T) {
@@ -185,29 +225,6 @@ func TestRank(t *testing.T) {
 	} {
 		if best := rank([]*Candidate{pair[1], pair[0]})[0]; best != pair[0] {
 			t.Errorf("%s: the best file is %s", name, best.Source.id)
-		}
-	}
-}
-
-func TestLastDestination(t *testing.T) {
-	t.Parallel()
-	old, current := t.TempDir(), t.TempDir()
-	full := func(place string) operator.BackupFile { return operator.BackupFile{ID: "A", Place: place} }
-	continuous := operator.BackupFile{Removed: true, Place: "s3://bucket/keyward/continuous"}
-
-	for _, c := range []struct {
-		files []operator.BackupFile
-		want  string
-	}{
-		{nil, ""},
-		{[]operator.BackupFile{full("")}, ""},
-		{[]operator.BackupFile{full(old), full(current), full("/tmp/once.kwb")}, current},
-		{[]operator.BackupFile{full("/tmp/once.kwb"), continuous}, "s3://bucket/keyward"},
-		{[]operator.BackupFile{full("/old/a.kwb"), full("/new/a.kwb")}, "/new"},
-		{[]operator.BackupFile{full(old), full("/not/mounted")}, "/not/mounted"},
-	} {
-		if got := lastDestination(c.files); got != c.want {
-			t.Errorf("%v: got %q, want %q", c.files, got, c.want)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -71,7 +72,7 @@ func (r *KeyReturn) mayUndoErasure(c *Candidate) bool {
 
 // PredatesAuditLog reports whether a key may have been changed since its backup without a trace.
 func (r *KeyReturn) PredatesAuditLog(c *Candidate) bool {
-	return c.Source.ownClock.Before(r.AuditLogSince)
+	return cmp.Or(c.OldestFile, c.Source.ownClock).Before(r.AuditLogSince)
 }
 
 // Run carries out the plan, and tests the key material. admins are by key store. It calls report

@@ -73,6 +73,16 @@ func DestinationOf(path string) string {
 	return dir
 }
 
+// configPath returns the absolute path of S3Config, or "". s may be nil.
+func (s *Storage) configPath() string {
+	if s == nil || s.S3Config == "" {
+		return ""
+	}
+
+	path, _ := filepath.Abs(s.S3Config) // it is only for advice
+	return path
+}
+
 // Bucket returns the client for a prefix in a bucket.
 func (s *Storage) Bucket(url string) (_ *bucket.Bucket, err error) {
 	switch {

@@ -13,7 +13,9 @@ import (
 
 	"keyward/internal/base/hardening"
 	"keyward/internal/base/rootkey"
+	"keyward/internal/diagnosis"
 	"keyward/internal/installation"
+	"keyward/internal/operator"
 	"keyward/internal/services/kms/keys"
 	"keyward/internal/services/kms/life"
 	"keyward/internal/services/kms/material"
@@ -76,7 +78,7 @@ func (r *KeyReturn) Open(ctx context.Context, c installation.Config) error {
 	err = inspect(ctx, c, func(i *installation.Installation) (err error) {
 		// If these records are corrupted, the operator names the directory, and dates order the files.
 		files, _ := i.Backups().Files(ctx)
-		r.Destination = lastDestination(files)
+		r.Destination = diagnosis.CurrentDestination(operator.DescribeFiles(files))
 		r.history.History, _ = i.BackupFiles(ctx)
 		r.history.Runs, _ = i.ContinuousRuns(ctx)
 

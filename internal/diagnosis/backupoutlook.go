@@ -7,63 +7,62 @@ import (
 	"time"
 )
 
-// BackupFile is the installation's record of a file that `keyward admin backup` wrote. A removed
-// one also stands for the place of continuous backups.
-type BackupFile struct {
-	Place   string // the file or its directory
-	Begun   time.Time
-	Removed bool
-	Keep    *int64 // the value of --keep; nil if 0.10.0 or an earlier release wrote the file
-}
-
 // outlookAfterRestore is about the backups that a restore has abandoned.
-const outlookAfterRestore = "The backups from before that restore should have it. keyward does not remove " +
-	"them, but a bucket's lifecycle rule may."
+const outlookAfterRestore = "If a restore left it behind, the backups from before that restore should have it. " +
+	"keyward does not remove those, but a bucket's lifecycle rule may."
 
 // backupOutlook says which backup should have something that existed from created until lost, and
-// for how long. created is zero if it is unknown.
-func backupOutlook(files Fact[[]BackupFile], created, lost time.Time) string {
+// for how long. It also returns that backup's destination, or "". created is zero if it is unknown.
+func backupOutlook(files Fact[[]BackupFile], created, lost time.Time) (text, destination string) {
 	if files.Missing != nil {
 		return "A backup from before the deletion may still have it. " +
-			"Backup files were not checked: " + strings.TrimSuffix(files.Missing.Why, ".") + "."
+			"Backup files were not checked: " + strings.TrimSuffix(files.Missing.Why, ".") + ".", ""
 	}
 
 	const none = "keyward has no record of a backup that still has it. If you have a copy of one, add --file."
-	kept := slices.DeleteFunc(slices.Clone(files.Value), func(f BackupFile) bool { return f.Removed })
-	slices.SortStableFunc(kept, func(a, b BackupFile) int { return a.Begun.Compare(b.Begun) })
+	holder := bestHolder(files.Value, created, lost)
+	if holder == nil {
+		return none, ""
+	}
+	destination = holder.destination()
 
-	subject, place := newestHolder(files.Value, kept, created, lost)
-	if subject == "" {
-		return none
+	text = fmt.Sprintf("The backup of %s (%s) should have it", date(holder.Begun), holder.Place)
+	if holder.isContinuous() { // nothing shows when the job ran
+		text = "A continuous backup in " + destination + " may have it"
 	}
 
-	series := slices.DeleteFunc(kept, func(f BackupFile) bool { return f.Place != place })
+	series := slices.DeleteFunc(slices.Clone(files.Value), func(f BackupFile) bool {
+		return f.Removed || f.destination() != destination
+	})
 	switch until, outcome := removalDate(series, lost); outcome {
 	case alreadyRemoved:
-		return none
+		return none, ""
 	case removedLater:
-		return fmt.Sprintf("%s should have it until about %s, when retention removes that backup.", subject, date(until))
+		return text + " until about " + date(until) + ", when retention removes that backup.", destination
 	case neverRemoved:
-		return subject + " should have it until somebody removes that backup."
+		return text + " until somebody removes that backup.", destination
 	default:
-		return subject + " should have it, but retention may remove that backup soon."
+		return text + ", but retention may remove that backup soon.", destination
 	}
 }
 
-// newestHolder describes the best backup from between two times, and returns its destination.
-func newestHolder(all, kept []BackupFile, created, lost time.Time) (subject, place string) {
-	for _, f := range slices.Backward(kept) {
-		if f.Begun.Before(lost) && !f.Begun.Before(created.Truncate(time.Second)) { // the precision of Begun
-			return fmt.Sprintf("The backup of %s (%s)", date(f.Begun), f.Place), f.Place
-		}
+// bestHolder returns the newest full backup from between two times, preferably at the current
+// destination, or else the place of continuous backups. It returns nil if there is neither.
+func bestHolder(files []BackupFile, created, lost time.Time) *BackupFile {
+	current := CurrentDestination(files)
+	holds := func(f BackupFile) bool {
+		return !f.Removed && f.Begun.Before(lost) && !f.Begun.Before(created.Truncate(time.Second)) // the precision of Begun
 	}
+	holdsAtCurrent := func(f BackupFile) bool { return holds(f) && f.destination() == current }
 
-	for _, f := range slices.Backward(all) {
-		if place, isContinuous := strings.CutSuffix(f.Place, "/continuous"); isContinuous && f.Removed {
-			return "A continuous backup in " + place, place
+	for _, suits := range []func(BackupFile) bool{holdsAtCurrent, holds, BackupFile.isContinuous} {
+		for _, f := range slices.Backward(files) {
+			if f.Place != "" && suits(f) {
+				return &f
+			}
 		}
 	}
-	return "", ""
+	return nil
 }
 
 // removal is what retention does with a backup.
@@ -82,7 +81,7 @@ func removalDate(series []BackupFile, lost time.Time) (time.Time, removal) {
 	var scheduled []BackupFile // manual backups have no --keep
 	later := 0
 	for _, f := range series {
-		if f.Keep != nil && *f.Keep > 0 {
+		if f.isScheduled() {
 			scheduled = append(scheduled, f)
 		}
 		if !f.Begun.Before(lost) {

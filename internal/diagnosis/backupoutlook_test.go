@@ -36,11 +36,44 @@ func TestBackupOutlook(t *testing.T) {
 		"earlier release": {nightly(nil, 9, 12), day(1), []string{"may remove"}},
 		"never backed up": {nil, day(1), []string{"no record"}},
 	} {
-		got := backupOutlook(Fact[[]BackupFile]{Value: c.files, Source: "test"}, c.created, lost)
+		got, _ := backupOutlook(Fact[[]BackupFile]{Value: c.files, Source: "test"}, c.created, lost)
 		for _, want := range c.want {
 			if !strings.Contains(got, want) {
 				t.Errorf("%s: %q lacks %q", name, got, want)
 			}
+		}
+	}
+}
+
+func TestReturnStepFindsTheBackups(t *testing.T) {
+	t.Parallel()
+	nightly := BackupFile{Place: "/nightly", Keep: new(int64(14))}
+	once := BackupFile{Place: "/usb/once.kwb"}
+	bucket := BackupFile{Place: "s3://bucket/keyward", Keep: new(int64(14)), S3Config: "/etc/s3.env"}
+	continuous := BackupFile{Place: "s3://bucket/keyward/continuous", Removed: true}
+
+	for _, c := range []struct {
+		files                  []BackupFile
+		holder, current, flags string
+	}{
+		{nil, "", "", ""},
+		{[]BackupFile{{}, once}, "/usb", "/usb", ""},
+		{[]BackupFile{nightly, {Place: "/usb"}, once}, "/nightly", "/nightly", ""},
+		{[]BackupFile{once, nightly}, "/usb", "/nightly", " --file /usb"},
+		{[]BackupFile{nightly, bucket}, "", bucket.Place, " --s3-config /etc/s3.env"},
+		{[]BackupFile{bucket, nightly}, bucket.Place, "/nightly", " --file s3://bucket/keyward --s3-config /etc/s3.env"},
+		{[]BackupFile{once, continuous}, "", bucket.Place, " --s3-config FILE"},
+	} {
+		if got := CurrentDestination(c.files); got != c.current {
+			t.Errorf("%v: the destination is %q, want %q", c.files, got, c.current)
+		}
+
+		report := Report{Clients: &Clients{Repair: []Step{returnStep("", "KEY", c.files, c.holder)}}}
+		report.CompleteSealCommands(nil, func(command string, flags []string) string {
+			return strings.Join(append([]string{command}, flags...), " ")
+		})
+		if got := report.Clients.Repair[0].Command; got != "keyward admin restore-keys --missing --key KEY"+c.flags {
+			t.Errorf("%v: the command is %q, want the flags %q", c.files, got, c.flags)
 		}
 	}
 }

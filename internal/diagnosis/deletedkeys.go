@@ -117,8 +117,9 @@ func (k *DeletedKey) recovery() []Step {
 			"Only a related multi-Region key can still decrypt its ciphertexts."}}
 	}
 
-	purpose := "Otherwise, bring the key back. " + backupOutlook(k.Files, k.Created, k.Deleted)
-	return append([]Step{returnStep(purpose, k.ARN), enableStep(k.ARN)}, k.aliasSteps()...)
+	outlook, holder := backupOutlook(k.Files, k.Created, k.Deleted)
+	bringBack := returnStep("Otherwise, bring the key back. "+outlook, k.ARN, k.Files.Value, holder)
+	return append([]Step{bringBack, enableStep(k.ARN)}, k.aliasSteps()...)
 }
 
 func (k *DeletedKey) aliasSteps() []Step {

@@ -175,7 +175,7 @@ type Key struct {
 	Read     time.Time
 	// Changes are the successful StateChanges of a Withdrawn key, or the repairs of another key's store, newest first.
 	Changes Fact[[]Event]
-	// Files are read if the key is PendingImport.
+	// Files are read if the key lacks key material.
 	Files Fact[[]BackupFile]
 	// Denied is the message of KMS if the caller may not encrypt with the key.
 	Denied string

@@ -13,10 +13,20 @@ func ReturnKeysCommand(file string, flags ...string) []string {
 	return append([]string{"keyward", "admin", "restore-keys", "--file", file, "--missing"}, flags...)
 }
 
-// returnStep searches the backups for a key or its key material.
-func returnStep(purpose, key string) Step {
-	step := sealStep(purpose, "restore-keys", "--missing", "--key", key)
+// returnStep searches the backups for a key or its key material. holder is the destination of a
+// backup that should have it, or "".
+func returnStep(purpose, key string, files []BackupFile, holder string) Step {
+	words := []string{"restore-keys", "--missing", "--key", key}
+
+	destination := CurrentDestination(files)
+	if holder != "" && holder != destination {
+		destination = holder
+		words = append(words, "--file", holder)
+	}
+
+	step := sealStep(purpose, words...)
 	step.Cost = "Nothing is overwritten, and other keys are not affected."
+	step.hostFlags = bucketFlags(files, destination)
 	return step
 }
 
@@ -46,20 +56,22 @@ func missingKeys(c *chain) (all []found) {
 			continue
 		}
 
-		// The ciphertext does not show the key's account.
+		// The ciphertext does not show the key's account, but an ID would select all of its Regions.
 		id := keyID(k.ARN)
-		steps := []Step{
-			returnStep("Bring the key back, if the restore of an older backup or database left it behind. "+
-				outlookAfterRestore, id),
-			enableStep(k.ARN),
+		name := id
+		if strings.HasPrefix(id, "mrk-") {
+			name = k.ARN
 		}
+
+		purpose := "Unless the key was deleted on purpose before the audit log begins, bring it back. " + outlookAfterRestore
+		steps := []Step{returnStep(purpose, name, k.Files.Value, ""), enableStep(k.ARN)}
 
 		all = append(all, found{
 			sentence: fmt.Sprintf("Clients need KMS key %s, which encrypted their data here, "+
 				"but no longer exists in any account or Region.", id),
 			evidence: []Evidence{
 				(&streak{Event: *call}).evidence(),
-				{Source: "cloudtrail:LookupEvents", Text: "The audit log of this account and Region shows no deletion."},
+				{Source: "cloudtrail:LookupEvents", Text: "The audit log shows no deletion."},
 			},
 			needs: needs{steps: append(steps, k.aliasSteps()...)},
 		})
@@ -70,8 +82,7 @@ func missingKeys(c *chain) (all []found) {
 // missingMaterial finds keys that lack the key material of ciphertexts which they have issued.
 func missingMaterial(c *chain) (all []found) {
 	for k, streaks := range c.withCause(lostMaterial) {
-		steps := []Step{returnStep("Bring back the key material, which the restore of an older backup or "+
-			"database has left behind. "+outlookAfterRestore, k.ARN)}
+		steps := []Step{returnStep("Bring the key material back. "+outlookAfterRestore, k.ARN, k.Files.Value, "")}
 		if k.Withdrawn() {
 			steps = append(steps, enableStep(k.ARN))
 		}
@@ -104,9 +115,7 @@ func (k *Key) importedMaterialSteps() []Step {
 		imported = changes[at].Time
 	}
 
-	outlook := backupOutlook(k.Files, imported, changes[0].Time)
-	return []Step{
-		returnStep("If you do not have the original, bring the key material back from a backup. "+outlook, *k.Metadata.Arn),
-		enableStep(*k.Metadata.Arn),
-	}
+	outlook, holder := backupOutlook(k.Files, imported, changes[0].Time)
+	purpose := "If you do not have the original, bring the key material back from a backup. " + outlook
+	return []Step{returnStep(purpose, *k.Metadata.Arn, k.Files.Value, holder), enableStep(*k.Metadata.Arn)}
 }

@@ -213,6 +213,7 @@ type Step struct {
 	Approve string `json:"approve,omitempty"`
 
 	typed     []string
+	hostFlags []string // see Report.CompleteSealCommands
 	procedure Procedure
 }
 

@@ -24,13 +24,14 @@ func (f InstallationFacts) OwnerFlags() []string {
 	return append([]string{"--data", f.Data}, f.sealFlag()...)
 }
 
-// CompleteSealCommands replaces the command of each step that needs the seal.
-func (r *Report) CompleteSealCommands(complete func(command string) string) {
+// CompleteSealCommands replaces the command of each step that needs the seal. complete gets the
+// flags for the server's host, which begin with ownerFlags.
+func (r *Report) CompleteSealCommands(ownerFlags []string, complete func(command string, flags []string) string) {
 	inSteps := func(steps []Step) []Step {
 		steps = slices.Clone(steps) // a finding may share its steps with the whole repair
 		for n, step := range steps {
 			if step.NeedsSeal {
-				steps[n].Command = complete(step.Command)
+				steps[n].Command = complete(step.Command, slices.Concat(ownerFlags, step.hostFlags))
 			}
 		}
 		return steps

@@ -24,7 +24,7 @@ func (s *InstallationService) beginBackup(ctx context.Context, c *operation.Call
 		s.Exposure.Begin(ctx, BackupRef{ID: *in.FileId})
 		if err := s.Backups.AddFile(ctx, BackupFile{
 			ID: *in.FileId, Place: aws.ToString(in.Place), Machine: aws.ToString(in.Machine), Begun: s.Clock.Now().UTC().Truncate(time.Second),
-			Keep: in.Keep,
+			Keep: in.Keep, S3Config: aws.ToString(in.S3Config),
 		}); fault.UnlessNoProof(err) != nil { // the backup reports a corrupted file list
 			return nil, err
 		}

@@ -53,9 +53,20 @@ type BackupFile struct {
 	Place   string    `json:",omitempty"` // the file, or its directory
 	Machine string    `json:",omitempty"`
 	Begun   time.Time `json:",omitzero"`
-	Keep    *int64    `json:",omitempty"` // see BeginBackupInput
+	// Keep and S3Config are as in BeginBackupInput.
+	Keep     *int64 `json:",omitempty"`
+	S3Config string `json:",omitempty"`
 	// Removed files keep their Place only if no other file has it, so that the place is still searched.
 	Removed bool `json:",omitempty"`
+}
+
+// DescribeFiles returns the files as the doctor receives them.
+func DescribeFiles(files []BackupFile) []diagnosis.BackupFile {
+	all := make([]diagnosis.BackupFile, len(files))
+	for n, f := range files {
+		all[n] = diagnosis.BackupFile{Place: f.Place, Begun: f.Begun, Removed: f.Removed, Keep: f.Keep, S3Config: f.S3Config}
+	}
+	return all
 }
 
 // ForgetBackupFilesInput names files that an operator has removed.

@@ -20,13 +20,16 @@ import (
 type keyHistory struct {
 	deletions life.Deletions
 	rotations []keyEvent // of the key and its related keys
+	needed    []string   // see readNeededMaterial
 	later     LaterChanges
 }
 
-// LaterChanges are changes of a key's permissions that its backup may lack.
+// LaterChanges are changes of a key that its backups may lack.
 type LaterChanges struct {
 	RevokedGrants []string // IDs; retired grants count too
 	PolicyChanged *time.Time
+	// Deleted is when the key was deleted, and MaterialDeleted when imported key material last was.
+	Deleted, MaterialDeleted *time.Time
 }
 
 // historyEvents are the names of the events that a keyHistory depends on.
@@ -37,7 +40,7 @@ var historyEvents = []string{
 
 // readHistory returns the history of the request's keys, by ARN. For keys that the operator has
 // named, only expirations count as deletions.
-func (r *keyReturn) readHistory(ctx context.Context) (map[string]keyHistory, error) {
+func (r *keyReturn) readHistory(ctx context.Context, logBegins time.Time) (map[string]keyHistory, error) {
 	cutoff := r.request.Cutoff
 	isNamed := cutoff.Restored.IsZero()
 
@@ -68,15 +71,16 @@ func (r *keyReturn) readHistory(ctx context.Context) (map[string]keyHistory, err
 	for _, saved := range r.request.Keys {
 		k := saved.Key
 		own := events[k.ARN()]
+		oldest := cmp.Or(saved.OldestFile, cutoff.File)
 
 		h := keyHistory{
-			deletions: deletionsIn(own, cmp.Or(saved.OldestFile, cutoff.File)),
+			deletions: deletionsIn(own, oldest, logBegins),
 			rotations: rotationsIn(own),
-			later:     changesSince(own, cutoff.File),
+			later:     changesSince(own, cutoff.File, oldest),
 		}
 		for _, region := range saved.RelatedRegions {
 			related := events[arn.Scope{Account: k.Scope.Account, Region: region}.Key(k.ID)]
-			deleted := deletionsIn(related, cutoff.File)
+			deleted := deletionsIn(related, cutoff.File, logBegins)
 
 			h.deletions.Related = h.deletions.Related || deleted.Key || len(deleted.Material) > 0
 			h.rotations = append(h.rotations, rotationsIn(related)...)
@@ -84,6 +88,12 @@ func (r *keyReturn) readHistory(ctx context.Context) (map[string]keyHistory, err
 
 		if isNamed {
 			h.deletions = life.Deletions{Expired: h.deletions.Expired}
+		}
+		if isNamed && !r.request.Continued {
+			var err error
+			if h.needed, err = r.readNeededMaterial(ctx, k); err != nil {
+				return nil, err
+			}
 		}
 		all[k.ARN()] = h
 	}
@@ -115,7 +125,7 @@ type keyEvent struct {
 	EventTime            time.Time
 	Resources            []struct{ ARN string }
 
-	RequestParameters, AdditionalEventData struct{ GrantID string }
+	RequestParameters, AdditionalEventData struct{ GrantID, MissingKeyMaterialID string }
 	ResponseElements, ServiceEventDetails  struct{ KeyMaterialID, CurrentKeyMaterialID string }
 }
 
@@ -134,8 +144,9 @@ func (e *keyEvent) isSince(file time.Time) bool {
 }
 
 // deletionsIn takes one key's events, newest first. An expiration counts only if it ended an import
-// that is newer than the file. Otherwise, the file's own expiration date is the later decision.
-func deletionsIn(events []keyEvent, file time.Time) (d life.Deletions) {
+// that is newer than the file. Otherwise, the file's own expiration date is the later decision. If
+// the file precedes the audit log, there may have been such an import.
+func deletionsIn(events []keyEvent, file, logBegins time.Time) (d life.Deletions) {
 	var expired []string
 
 	for _, e := range events {
@@ -152,6 +163,10 @@ func deletionsIn(events []keyEvent, file time.Time) (d life.Deletions) {
 			}
 		}
 	}
+
+	if file.Before(logBegins) {
+		d.Expired = expired
+	}
 	return d
 }
 
@@ -161,13 +176,17 @@ func rotationsIn(events []keyEvent) []keyEvent {
 	})
 }
 
-// changesSince takes one key's events, newest first.
-func changesSince(events []keyEvent, file time.Time) (later LaterChanges) {
+// changesSince takes one key's events, newest first, and the dates of its record and its oldest key material.
+func changesSince(events []keyEvent, file, oldest time.Time) (later LaterChanges) {
 	for _, e := range events {
 		grant := cmp.Or(e.RequestParameters.GrantID, e.AdditionalEventData.GrantID)
 
 		switch {
+		case e.EventName == "DeleteImportedKeyMaterial" && e.isSince(oldest):
+			later.MaterialDeleted = cmp.Or(later.MaterialDeleted, &e.EventTime)
 		case !e.isSince(file):
+		case e.EventName == "DeleteKey":
+			later.Deleted = cmp.Or(later.Deleted, &e.EventTime)
 		case grant != "":
 			later.RevokedGrants = append(later.RevokedGrants, grant)
 		case e.EventName == "PutKeyPolicy":

@@ -149,7 +149,7 @@ func (s *KeyService) returnKeys(ctx context.Context, c *operation.Call, in *Retu
 func (r *keyReturn) run(ctx context.Context) (_ *ReturnKeysOutput, err error) {
 	since, err := r.Trail.CompleteSince(ctx)
 	if err == nil {
-		r.history, err = r.readHistory(ctx)
+		r.history, err = r.readHistory(ctx, since)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("searching the audit log for changes of the keys: %w", err)
@@ -309,6 +309,8 @@ func describeLack(done life.Returned, history keyHistory) string {
 	case rotated != nil:
 		return "the backup lacks the key material from its rotation on " + minute(*rotated) +
 			", so data that was encrypted after that cannot be decrypted"
+	case history.lacksNeededMaterial(k):
+		return "the backup lacks the key material that recent requests have needed"
 	default:
 		return ""
 	}

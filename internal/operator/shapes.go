@@ -88,6 +88,8 @@ type BeginBackupInput struct {
 	Place, Machine *string
 	// Keep is the value of --keep, from which the doctor estimates how long a deleted key stays in backups.
 	Keep *int64
+	// S3Config is the absolute path of --s3-config, for the commands that the doctor prints.
+	S3Config *string
 	// Damage describes the records that the backup could not open, and DamagedKeys has the ARNs of the keys among them, separated by spaces.
 	// With them, Place is the newest complete file.
 	// They are not in EndBackupInput, because earlier releases would ignore them and count the file as the last backup.

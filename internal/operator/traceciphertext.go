@@ -2,6 +2,7 @@ package operator
 
 import (
 	"context"
+	"time"
 
 	"keyward/internal/api/operation"
 	"keyward/internal/base/arn"
@@ -15,9 +16,10 @@ type TraceCiphertextInput struct {
 
 // TraceCiphertextOutput says whether the installation lacks the key of a ciphertext that it has issued.
 type TraceCiphertextOutput struct {
-	// MissingKeyId is nil if any account has the key, or if it was deleted in another Region. Bringing
-	// it back would then not help the caller.
-	MissingKeyId *string
+	// MissingKeyArn is nil if any account has the key, or if it was deleted in another Region. Bringing
+	// it back would then not help the caller. Without a DeletionTime, its account is a guess.
+	MissingKeyArn *string
+	DeletionTime  *time.Time
 }
 
 // traceCiphertext distinguishes a missing key from another account's, which KMS never does. So the
@@ -36,15 +38,33 @@ func (s *KeyService) traceCiphertext(
 		return &TraceCiphertextOutput{}, err
 	}
 
-	regions, err := s.Trail.OtherRegions(ctx, c.Scope)
+	return s.traceDeletion(ctx, c.Scope, id)
+}
+
+// traceDeletion searches the other Regions of the caller's account, and the other accounts in its Region.
+func (s *KeyService) traceDeletion(ctx context.Context, caller arn.Scope, id string) (*TraceCiphertextOutput, error) {
+	regions, err := s.Trail.OtherRegions(ctx, caller)
 	if err != nil {
 		return nil, err
 	}
 	for _, region := range regions {
-		past, err := s.readPast(ctx, arn.Scope{Account: c.Scope.Account, Region: region}, id)
+		past, err := s.readPast(ctx, arn.Scope{Account: caller.Account, Region: region}, id)
 		if err != nil || !past.deleted.IsZero() {
 			return &TraceCiphertextOutput{}, err
 		}
 	}
-	return &TraceCiphertextOutput{MissingKeyId: &id}, nil
+
+	accounts, err := s.Identity.Accounts(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, account := range accounts {
+		scope := arn.Scope{Account: account.ID, Region: caller.Region}
+
+		past, err := s.readPast(ctx, scope, id)
+		if err != nil || !past.deleted.IsZero() {
+			return &TraceCiphertextOutput{MissingKeyArn: new(scope.Key(id)), DeletionTime: &past.deleted}, err
+		}
+	}
+	return &TraceCiphertextOutput{MissingKeyArn: new(caller.Key(id))}, nil
 }

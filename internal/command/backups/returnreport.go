@@ -91,7 +91,7 @@ func (r *returnReport) printKeyPlan(c *backup.Candidate) {
 	for _, name := range plan.AbsentPrincipals {
 		r.say(1, "no access for %s, which does not exist here; a new principal with this name gets none either", name)
 	}
-	if plan.Added && !r.job.DefaultPolicy {
+	if plan.Changes() {
 		r.printLaterChanges(c)
 	}
 	if c.Unverified && plan.Problem == "" {
@@ -113,18 +113,24 @@ func (r *returnReport) printSources(c *backup.Candidate) {
 	}
 }
 
-// printLaterChanges warns of permissions that the key may have lost since its backup.
+// printLaterChanges warns of decisions that the backups do not show.
 func (r *returnReport) printLaterChanges(c *backup.Candidate) {
+	later := c.Outcome.Later
+
 	for _, id := range c.RevokedGrants() {
 		r.say(1, "WARNING: grant %.8s was revoked after this backup, and returns", id)
 	}
-	if changed := c.Outcome.Later.PolicyChanged; changed != nil {
+	if later.PolicyChanged != nil && !r.job.DefaultPolicy {
 		r.say(1, "WARNING: its policy was replaced on %s, and this backup may have the earlier one",
-			changed.UTC().Format(minuteLayout))
+			later.PolicyChanged.UTC().Format(minuteLayout))
+	}
+	if later.MaterialDeleted != nil {
+		r.say(1, "WARNING: its imported key material was deleted separately on %s, and returns too",
+			later.MaterialDeleted.UTC().Format(minuteLayout))
 	}
 	if r.job.PredatesAuditLog(c) {
-		r.say(1, "WARNING: rotations and revocations between this backup and %s could not be checked, "+
-			"because the audit log begins then", r.job.AuditLogSince.UTC().Format(minuteLayout))
+		r.say(1, "WARNING: the audit log begins on %s, so earlier rotations, revocations "+
+			"and expirations could not be checked", r.job.AuditLogSince.UTC().Format(minuteLayout))
 	}
 }
 
@@ -206,7 +212,7 @@ func (r *returnReport) printResult(c *backup.Candidate) {
 	case result.State == "" && result.Problem != "":
 		parts = append(parts, "cannot return")
 	case len(r.job.Names) > 0 && result.Problem == "":
-		parts = append(parts, "lacks nothing, and is "+string(result.State))
+		parts = append(parts, "the backup has nothing that it lacks, and it is "+string(result.State))
 	}
 
 	if result.Problem != "" {

@@ -149,49 +149,62 @@ func (r *returnReport) printRevocations() {
 	}
 }
 
-// formerStates describes the returned keys by their state in the backup.
-var formerStates = []struct {
-	states  []types.KeyState // nil stands for all others
-	heading string
-}{
-	{
-		[]types.KeyState{types.KeyStatePendingDeletion, types.KeyStatePendingReplicaDeletion},
-		"These keys were being deleted. Enable one only if that was a mistake:",
-	},
-	{[]types.KeyState{types.KeyStateDisabled}, "These keys were already disabled. Find out why before you enable one:"},
-	{nil, "These keys were in use. Check who can use each, and then enable it:"},
+// formerUse is what a returned key was doing before it was lost.
+type formerUse int
+
+const (
+	beingDeleted formerUse = iota
+	outOfUse
+	inUse
+)
+
+var formerUseHeadings = []string{
+	beingDeleted: "These keys were being deleted. Enable one only if that was a mistake:",
+	outOfUse:     "These keys were already out of use. Find out why before you enable one:",
+	inUse:        "These keys were in use. Check who can use each, and then enable it:",
+}
+
+// formerUseOf also asks the audit log, because the backup may precede the deletion.
+func formerUseOf(c *backup.Candidate) formerUse {
+	switch state := c.Key.State; {
+	case c.Outcome.Later.Deleted != nil,
+		state == types.KeyStatePendingDeletion, state == types.KeyStatePendingReplicaDeletion:
+		return beingDeleted
+	case state == types.KeyStateDisabled, state == types.KeyStatePendingImport:
+		return outOfUse
+	default:
+		return inUse
+	}
 }
 
 // printDisabled lists the keys that wait for the operator. One that was out of use gets a command
 // only if the operator has named it.
 func (r *returnReport) printDisabled() {
-	waiting := slices.DeleteFunc(slices.Clone(r.job.Candidates), func(c *backup.Candidate) bool {
+	groups := make([][]*keys.Key, len(formerUseHeadings))
+
+	for _, c := range r.job.Candidates {
 		result := &c.Outcome
 		wasUnusable := result.Added || c.Key.Imported() // other existing keys were disabled on purpose
 		works := result.Problem == "" || result.Incomplete
 
-		return !result.Changes() || !wasUnusable || !works || result.State != types.KeyStateDisabled
-	})
+		if result.Changes() && wasUnusable && works && result.State == types.KeyStateDisabled {
+			use := formerUseOf(c)
+			groups[use] = append(groups[use], c.Key)
+		}
+	}
 
-	for _, group := range formerStates {
-		isFirst := true
+	for use, group := range groups {
+		if len(group) > 0 {
+			r.say(0, "%s", formerUseHeadings[use])
+		}
 
-		waiting = slices.DeleteFunc(waiting, func(c *backup.Candidate) bool {
-			if group.states != nil && !slices.Contains(group.states, c.Key.State) {
-				return false
-			}
-			if isFirst {
-				r.say(0, "%s", group.heading)
-				isFirst = false
-			}
-
-			if group.states == nil || len(r.job.Names) > 0 {
-				r.say(1, "%s", kmsCommand("enable-key", c.Key))
+		for _, k := range group {
+			if formerUse(use) == inUse || len(r.job.Names) > 0 {
+				r.say(1, "%s", kmsCommand("enable-key", k))
 			} else {
-				r.say(1, "%s", c.Key.ARN())
+				r.say(1, "%s", k.ARN())
 			}
-			return true
-		})
+		}
 	}
 }
 

@@ -214,13 +214,9 @@ func (c *Command) examine(ctx context.Context, account aws.Config, hsms *hsmadmi
 		found.Unchecked = append(found.Unchecked, diagnosis.Skipped(diagnosis.LinkCalls,
 			"other keys, clusters and Regions", "omit --key and --key-store"))
 	}
-	found.CompleteSealCommands(c.sealCommand)
+	found.CompleteSealCommands(c.ownerFlags, c.host.SealCommand)
 	found.Status = found.OverallStatus()
 	return found, nil
-}
-
-func (c *Command) sealCommand(command string) string {
-	return c.host.SealCommand(command, c.ownerFlags)
 }
 
 func (c *Command) diagnose(ctx context.Context, account aws.Config, hsms *hsmadmin.HSMs, about gather.Subject) (diagnosis.Report, error) {

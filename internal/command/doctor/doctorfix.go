@@ -44,7 +44,7 @@ func (c *Command) fix(ctx context.Context, env target.Env, account aws.Config, h
 		repairs = append(repairs, &repair)
 		repair.Plan = func(ctx context.Context) ([]diagnosis.Step, error) {
 			now, err := c.diagnose(ctx, account, hsms, gather.Subject{Store: k.Id, Key: c.Key})
-			now.CompleteSealCommands(c.sealCommand)
+			now.CompleteSealCommands(c.ownerFlags, c.host.SealCommand)
 			for _, part := range now.Parts() {
 				if part.Id == k.Id {
 					return part.Repair, nil

@@ -43,8 +43,7 @@ type search struct {
 	// otherRegions is nil if the endpoint does not report them.
 	otherRegions []failingRegion
 
-	traced      map[string]diagnosis.Fact[tracedKey] // by record.keyIDHash
-	missingKeys []string                             // the ARNs that TraceCiphertext has confirmed
+	traced map[string]diagnosis.Fact[tracedKey] // by record.keyIDHash
 }
 
 // failingRegion is diagnosis.FailingRegion with the member names of GetActivity.

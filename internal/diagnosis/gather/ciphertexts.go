@@ -2,10 +2,13 @@ package gather
 
 import (
 	"context"
+	"path"
 	"slices"
+	"time"
 
 	"keyward/internal/base/arn"
 	"keyward/internal/diagnosis"
+	"keyward/internal/services/kms/use"
 )
 
 // tracedCiphertexts limits the keys for which one diagnosis calls TraceCiphertext.
@@ -18,9 +21,8 @@ func (s *search) keyOfCiphertext(ctx context.Context, r *record, scope arn.Scope
 	}
 
 	traced := s.trace(ctx, r)
-	if id := traced.Value.MissingKeyId; id != "" {
-		s.missingKeys = append(s.missingKeys, scope.Key(id))
-		return scope.Key(id)
+	if key := traced.Value.MissingKeyArn; key != "" {
+		return key
 	}
 
 	// A team knows its own deletions. Also, a deleted replica may have related keys in other Regions.
@@ -37,7 +39,19 @@ func (s *search) keyOfCiphertext(ctx context.Context, r *record, scope arn.Scope
 }
 
 // tracedKey is the output of TraceCiphertext.
-type tracedKey struct{ MissingKeyId string }
+type tracedKey struct {
+	MissingKeyArn string
+	DeletionTime  time.Time
+}
+
+// tracedMissingKey returns a key that only TraceCiphertext has shown to be missing, or nil.
+func (s *search) tracedMissingKey(ctx context.Context, keyARN string) *diagnosis.DeletedKey {
+	traced := s.traced[use.KeyIDHash(path.Base(keyARN))].Value
+	if traced.MissingKeyArn != keyARN {
+		return nil
+	}
+	return &diagnosis.DeletedKey{ARN: keyARN, Deleted: traced.DeletionTime, Files: s.readBackupFiles(ctx, keyARN)}
+}
 
 // trace makes one call for each key. Events of earlier releases have no token.
 func (s *search) trace(ctx context.Context, r *record) diagnosis.Fact[tracedKey] {
@@ -72,13 +86,16 @@ func (g *gatherer) readBackupFiles(ctx context.Context, keyARN string) diagnosis
 // reusedAlias returns the calls through an alias that fail because their data belongs to a key which
 // has returned from a backup, without that alias.
 func (s *search) reusedAlias(ctx context.Context, alias string, calls []diagnosis.Event) (diagnosis.Cutoff, bool) {
-	at := slices.IndexFunc(calls, func(e diagnosis.Event) bool { return e.CiphertextKey != "" })
+	at := slices.IndexFunc(calls, func(e diagnosis.Event) bool { return e.CiphertextKey != "" && e.Key != "" })
 	if at < 0 {
 		return diagnosis.Cutoff{}, false
 	}
 
 	key := calls[at].CiphertextKey
-	if len(s.readKeyChanges(ctx, key, []string{"RestoreKey"}).Value) == 0 {
+
+	// If the alias has left the key after its return, that change may be the mistake.
+	changes := s.readKeyChanges(ctx, key, []string{"RestoreKey", "UpdateAlias", "DeleteAlias"}).Value
+	if len(changes) == 0 || changes[0].Name != "RestoreKey" {
 		return diagnosis.Cutoff{}, false
 	}
 

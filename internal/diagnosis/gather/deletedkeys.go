@@ -33,9 +33,12 @@ func (s *search) readDeletedKeys(ctx context.Context, scope arn.Scope) (all []di
 	})
 
 	for _, name := range slices.Sorted(maps.Keys(callsByName)) {
-		key := s.deletedKey(ctx, scope, name)
-		if key == nil && slices.Contains(s.missingKeys, name) {
-			key = &diagnosis.DeletedKey{ARN: name}
+		var key *diagnosis.DeletedKey
+		if named, _ := arn.Parse(name); named.Account == "" || named.Account == scope.Account {
+			key = s.deletedKey(ctx, scope, name)
+		}
+		if key == nil {
+			key = s.tracedMissingKey(ctx, name)
 		}
 		if key == nil {
 			continue

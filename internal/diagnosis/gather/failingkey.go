@@ -65,11 +65,12 @@ func (s *search) examine(ctx context.Context, stores []diagnosis.Store, about *d
 			entry := stores[at].Entry
 			k.Changes = s.readChanges(ctx, []string{*entry.CustomKeyStoreId, aws.ToString(entry.CloudHsmClusterId)}, []string{"RestoreKeys", "ConnectCustomKeyStore"})
 		}
-		if k.Metadata.KeyState == kmstypes.KeyStatePendingImport && about == nil {
-			k.Files = s.readBackupFiles(ctx, k.ARN)
-		}
-		if slices.ContainsFunc(k.Uses, func(e diagnosis.Event) bool { return e.LacksMaterial }) {
+		lacksMaterial := slices.ContainsFunc(k.Uses, func(e diagnosis.Event) bool { return e.LacksMaterial })
+		if lacksMaterial {
 			k.Returns = s.readKeyChanges(ctx, k.ARN, diagnosis.MaterialReturns)
+		}
+		if lacksMaterial || k.Metadata.KeyState == kmstypes.KeyStatePendingImport {
+			k.Files = s.readBackupFiles(ctx, k.ARN)
 		}
 		s.readRights(ctx, k)
 	}
@@ -172,6 +173,7 @@ func usesOf(key string, all []record) (uses []diagnosis.Event) {
 	seen := make(map[string]bool)
 	for _, r := range all {
 		if isUse(&r.Event) && (r.Key == key || r.second == key && key != "") && !seen[r.id] {
+			r.LacksMaterial = r.LacksMaterial && r.Key == key // and not the destination of a ReEncrypt
 			seen[r.id], uses = true, append(uses, r.exact())
 		}
 	}

@@ -176,7 +176,7 @@ func parseEvent(e types.Event) record {
 			CiphertextKeyID           string
 			CiphertextKeyIDHash       string
 			CiphertextKeyToken        []byte
-			CiphertextKeyMaterial     string
+			MissingKeyMaterialID      string
 			PreviousKeyID             string
 		} `json:"additionalEventData"`
 		Resources []struct{ ARN string }
@@ -212,7 +212,7 @@ func parseEvent(e types.Event) record {
 	r.keyIDHash = body.AdditionalData.CiphertextKeyIDHash
 	r.keyToken = body.AdditionalData.CiphertextKeyToken
 	r.CiphertextKey = body.AdditionalData.CiphertextKeyID
-	r.LacksMaterial = body.AdditionalData.CiphertextKeyMaterial == "MISSING"
+	r.LacksMaterial = body.AdditionalData.MissingKeyMaterialID != ""
 	if r.Name == "DeleteAlias" {
 		r.FormerKey = r.Key
 	}

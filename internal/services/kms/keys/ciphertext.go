@@ -105,6 +105,9 @@ func (h *Header) KeyID() string {
 	return uuid.UUID(h[1:17]).String()
 }
 
+// MaterialIDPrefix returns the first half of the ID of the key material that the header names.
+func (h *Header) MaterialIDPrefix() string { return hex.EncodeToString(h[17:]) }
+
 // Authenticated returns the additional authenticated data of a ciphertext: header, the key's identity and the
 // encryption context, sorted by key. Every part is preceded by its length, so different inputs have different results.
 func (s *Snapshot) Authenticated(h *Header, context map[string]string) []byte {

@@ -8,7 +8,9 @@ import (
 	"fmt"
 
 	"keyward/internal/api/operation"
+	"keyward/internal/base/fault"
 	"keyward/internal/services/kms/access"
+	"keyward/internal/services/kms/exception"
 	"keyward/internal/services/kms/keys"
 )
 
@@ -30,6 +32,9 @@ func (s *Service) recordCiphertextKey(call *operation.Call, c *keys.Blob, key *a
 		call.Event.Additional.Add("ciphertextKeyId", key.ARN)
 		return
 	}
+	if !c.IsMarked() { // it counts as genuine only if its key exists
+		return
+	}
 
 	id := c.Header.KeyID()
 	call.Event.Additional.Add("ciphertextKeyIdHash", KeyIDHash(id))
@@ -39,11 +44,20 @@ func (s *Service) recordCiphertextKey(call *operation.Call, c *keys.Blob, key *a
 	}
 }
 
+// hideKey returns the error for a ciphertext whose key the caller may not use. Anybody can forge an
+// unmarked one, so with another account's key it must fail as it would without any key.
+func hideKey(call *operation.Call, c *keys.Blob, key *access.Target, denial error) error {
+	if !c.IsMarked() && key.Account != call.Scope.Account && fault.Is(denial, "AccessDeniedException") {
+		return exception.InvalidCiphertext(keys.ErrMark)
+	}
+	return denial
+}
+
 // recordMissingMaterial notes that the installation has issued a ciphertext under key material that
 // its key no longer knows, as after the restore of an older backup.
 func recordMissingMaterial(call *operation.Call, p *parsed) {
 	if p.IsMarked() && p.key.MaterialOf(&p.Header) == nil {
-		call.Event.Additional.Add("ciphertextKeyMaterial", "MISSING")
+		call.Event.Additional.Add("missingKeyMaterialId", p.Header.MaterialIDPrefix())
 	}
 }
 

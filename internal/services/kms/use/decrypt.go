@@ -157,7 +157,7 @@ func (s *Service) parseFor(ctx context.Context, call *operation.Call, u use, c c
 	}
 	if named.Key != p.key {
 		s.recordCiphertextKey(call, &p.Blob, &named)
-		return p, s.denyOther(ctx, call, u, &named)
+		return p, hideKey(call, &p.Blob, &named, s.denyOther(ctx, call, u, &named))
 	}
 	return p, nil
 }
@@ -247,7 +247,7 @@ func (s *Service) parse(ctx context.Context, call *operation.Call, u use, c ciph
 		if t.Account != call.Scope.Account {
 			s.recordCiphertextKey(call, &p.Blob, &t)
 		}
-		return p, err
+		return p, hideKey(call, &p.Blob, &t, err)
 	}
 	call.Event.Request.AddOnce(c.keyMember, t.ARN)
 	p.key = t.Key
