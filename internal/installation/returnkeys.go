@@ -13,9 +13,6 @@ import (
 	"keyward/internal/operator"
 )
 
-// returnLifetime keeps a captured request from reviving a key that is deleted again.
-const returnLifetime = 15 * time.Minute
-
 // restoredBackup names its restore, because a restore by 0.9.0 keeps the setting of the original.
 type restoredBackup struct {
 	Restore []byte    `json:"restore"` // the value of RestoreSetting
@@ -76,34 +73,20 @@ func (i *Installation) LastRestore(ctx context.Context) (LastRestore, error) {
 
 // sealedReturn is the content of operator.ReturnKeysInput.Request.
 type sealedReturn struct {
-	Expires time.Time
-	*operator.KeyReturn
+	expiry
+	operator.KeyReturn
 }
-
-// purpose binds a request to one installation. Its restored copies have the same root key.
-func (r LastRestore) purpose() string { return "returning keys to " + string(r.Mark) }
 
 // SealReturn encrypts a request for the installation that r describes.
 func (r LastRestore) SealReturn(root *rootkey.Ring, request *operator.KeyReturn) ([]byte, error) {
-	return sealJSON(root, r.purpose(), sealedReturn{time.Now().Add(returnLifetime), request})
+	return sealJSON(root, r.bind(purposeReturnKeys), sealedReturn{newExpiry(), *request})
 }
 
-// OpenReturn reverses SealReturn. It accepts only the newest secret of the root key, so that a
-// rotation locks out an attacker who has an earlier secret.
+// OpenReturn reverses SealReturn.
 func (i *Installation) OpenReturn(ctx context.Context, sealed []byte) (*operator.KeyReturn, error) {
-	own, err := i.LastRestore(ctx)
-	if err != nil {
+	var content sealedReturn
+	if err := i.openRequest(ctx, purposeReturnKeys, sealed, &content); err != nil {
 		return nil, err
 	}
-
-	var request sealedReturn
-	err = openJSON(i.Root, own.purpose(), rootkey.Refuse(sealed, i.Root.Newest().Number), &request)
-	if err != nil || request.KeyReturn == nil {
-		return nil, fault.New("ValidationException", "The request is not encrypted with this installation's current "+
-			"root key. The endpoint belongs to another installation, or the root key has just been rotated.")
-	}
-	if time.Now().After(request.Expires) {
-		return nil, fault.New("ValidationException", "The request has expired. Check the clocks, and try again.")
-	}
-	return request.KeyReturn, nil
+	return &content.KeyReturn, nil
 }
