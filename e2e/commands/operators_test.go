@@ -82,6 +82,8 @@ func TestOperatorsCalls(t *testing.T) {
 		{"ListEndingKeys", &api.ListEndingKeysInput{}, ""},
 		{"ListEndings", &api.ListEndingsInput{}, ""},
 		{"ListKeyAccess", &api.ListKeyAccessInput{KeyId: aws.String("1234abcd-12ab-34cd-56ef-1234567890ab")}, "NotFoundException"},
+		{"ListLockedKeys", &api.ListLockedKeysInput{}, ""},
+		{"ResetKeyPolicy", &api.ResetKeyPolicyInput{Request: []byte("none")}, "AccessDeniedException"},
 		{"ListUserActivity", &api.ListUserActivityInput{}, ""},
 		{"ListAdministrators", &api.ListAdministratorsInput{}, ""},
 		{"ListTrustedEntities", &api.ListTrustedEntitiesInput{}, ""},

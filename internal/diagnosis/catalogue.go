@@ -101,6 +101,7 @@ var Catalogue = []Kind{
 	{"disconnected", SeverityBroken, LinkStore, guideUnavailable, "unavailable.md", disconnected, nil},
 	{"material-deleted", SeverityBroken, LinkKeys, guideMaterial, "recovery.md", materialDeleted, nil},
 	{keyFailsID, SeverityBroken, LinkKey, guideFailing, "key-refused.md", keyFails, nil},
+	{lockedKeyID, SeverityBroken, LinkKeys, guidePermissions, "key-refused.md", lockedKeysInUse, nil},
 	{"calls-refused", SeverityBroken, LinkKeys, guideStates, "key-refused.md", callsRefused, nil},
 	{"calls-deleted-key", SeverityBroken, LinkCalls, guideStates, "key-refused.md", deletedKeysInUse, nil},
 	{"calls-missing-material", SeverityBroken, LinkKeys, guideStates, "key-refused.md", missingMaterial, nil},

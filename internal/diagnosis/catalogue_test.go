@@ -35,6 +35,7 @@ var signs = map[string]func(*testing.T, *diagnosis.Facts){
 	"calls-inactive-key":   cutoff(diagnosis.Cutoff{AccessKey: "AKIA1"}, diagnosis.Event{Request: `{"status":"Inactive"}`}),
 	"calls-alias":          cutoff(diagnosis.Cutoff{Alias: "alias/a"}, diagnosis.Event{Name: "DeleteAlias", FormerKey: "1"}),
 	"calls-role":           cutoff(diagnosis.Cutoff{Role: "role/a"}, diagnosis.Event{Name: "DeleteRole"}),
+	"calls-locked-key":     callToLockedKey("recreated", "AccessDenied"),
 	"calls-fail":           failedCall(kmstypes.KeyStateEnabled, "KMSInvalidStateException", "KMS cannot find the key material for …"),
 	"key-fails":            aboutKey(diagnosis.Key{Use: diagnosis.Fact[*diagnosis.Failure]{Source: "kms:Decrypt", Value: &diagnosis.Failure{Message: "…"}}}),
 	"sessions-exhausted":   failedUse("KMSInternalException", "… PKCS #11 …"),

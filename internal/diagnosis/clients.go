@@ -54,6 +54,8 @@ func examineClients(f *Facts, stores []KeyStore) *Clients {
 		out.Key = new(c.keyLink(found))
 	} else if f.OnlyDeletedKey {
 		out.Key = &Link{Name: LinkKey, State: StateBroken, Text: keyID(f.DeletedKeys[0].ARN) + " no longer exists"}
+	} else if f.LockedSubject != "" {
+		out.Key = f.lockedSubjectLink()
 	} else if len(out.Failures)+len(out.Unknown) == 0 {
 		return nil
 	}
@@ -73,7 +75,9 @@ var keyCatalogue = slices.DeleteFunc(slices.Clone(Catalogue), func(k Kind) bool 
 func (k *FailingKey) judged(now time.Time, broken bool) []*streak {
 	all := k.streaks(now)
 	for _, s := range all {
-		s.cause = k.judge(s, broken)
+		if s.cause = k.judge(s, broken); k.isLockedOut(s, s.cause) {
+			s.cause = keyLocked
+		}
 	}
 	return all
 }
@@ -94,6 +98,7 @@ var outcomes = map[cause]struct{ state, text string }{
 	unknownUse:   {StateAtRisk, "It is unknown whether these callers ever used the key."},
 	missingKey:   {StateAtRisk, "The key is missing from the installation."},
 	lostMaterial: {StateBroken, ""},
+	keyLocked:    {StateBroken, ""},
 	unexplained:  {StateAtRisk, ""},
 }
 
@@ -237,6 +242,9 @@ func (k *FailingKey) lostRights(s *streak, operations string) found {
 		f.sentence = fmt.Sprintf("%s is no longer allowed to call %s on %s.", who, operations, k.Name)
 		text = "Between the last successful call and the first denial, " + list(acts) +
 			". This may have been a response to a security incident, so ask before you revert the change."
+		if slices.ContainsFunc(changes, func(e Event) bool { return slices.Contains(PrincipalChanges, e.Name) }) {
+			text += " " + notInherited
+		}
 	}
 	f.blame(act{text: text}, r.Changes)
 	f.needs.advice = []string{fmt.Sprintf("Allow %s to call %s on %s again, or stop that client. %s",

@@ -24,6 +24,8 @@ type Facts struct {
 	Cutoffs     []Cutoff // read only from keyward, and only if the diagnosis is about all key stores
 	// OrdinaryKey is the key that the diagnosis is about, if it is in no key store.
 	OrdinaryKey *Key
+	// LockedSubject is the ARN of the key that the diagnosis is about, if it is locked and cannot be described.
+	LockedSubject string
 	// DeletedKeys are still called by clients. If OnlyDeletedKey is set, the diagnosis is about the only entry.
 	DeletedKeys    []DeletedKey
 	OnlyDeletedKey bool

@@ -28,6 +28,8 @@ type FailingKey struct {
 	Rights []Rights // of refused callers
 	// Returns are the key's MaterialReturns, newest first. They are read if a call lacked key material.
 	Returns Fact[[]Event]
+
+	Lock *LockedKey // nil unless nobody can change its policy
 }
 
 // Count counts a principal's calls of an operation on a day.
@@ -104,6 +106,7 @@ const (
 	unknownUse         // the key is deleted, and the caller may have used it
 	missingKey         // the key is gone, and no deletion is on record
 	lostMaterial       // the key lacks the key material of the ciphertext
+	keyLocked          // only a new key policy helps, and nobody can set one
 	unexplained
 )
 

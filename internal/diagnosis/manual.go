@@ -39,6 +39,7 @@ var manualSections = map[string]string{
 	"key-pending-deletion": troubleshooting + "request-errors.md#kmsinvalidstateexception",
 	"key-pending-import":   troubleshooting + "request-errors.md#kmsinvalidstateexception",
 	"key-fails":            troubleshooting + "request-errors.md",
+	lockedKeyID:            ManualLockedKey,
 	"calls-refused":        troubleshooting + "request-errors.md",
 	"calls-fail":           troubleshooting + "request-errors.md",
 	"calls-denied":         troubleshooting + "request-errors.md#accessdeniedexception",

@@ -27,6 +27,8 @@ type Report struct {
 	Clusters []Check `json:"clusters,omitempty"`
 	// ClusterSummaries lists what else was checked in the clusters. It does not affect Status.
 	ClusterSummaries []Check `json:"clusterSummaries,omitempty"`
+	// LockedKeys are the keys that nobody can manage, except those with a finding. They do not affect Status.
+	LockedKeys []LockedKeyAdvice `json:"lockedKeys,omitempty"`
 	// Overloaded is set if a server was overloaded. The diagnosis then has shorter time limits.
 	Overloaded bool `json:"overloaded,omitempty"`
 	// OtherRegions were not examined, but have failing calls.

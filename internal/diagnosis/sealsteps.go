@@ -49,6 +49,9 @@ func (r *Report) CompleteSealCommands(ownerFlags []string, complete func(command
 		r.KeyStores[n].Repair = inSteps(r.KeyStores[n].Repair)
 		inFindings(r.KeyStores[n].Findings)
 	}
+	for n := range r.LockedKeys {
+		r.LockedKeys[n].Repair = inSteps(r.LockedKeys[n].Repair)
+	}
 	if r.Clients != nil {
 		r.Clients.Repair = inSteps(r.Clients.Repair)
 		inFindings(r.Clients.Findings)

@@ -85,7 +85,9 @@ type KeyService struct {
 	Database Database
 	// OpenReturn decrypts ReturnKeysInput.Request.
 	OpenReturn func(ctx context.Context, sealed []byte) (*KeyReturn, error)
-	hsms       *HSMService
+	// OpenReset decrypts ResetKeyPolicyInput.Request.
+	OpenReset func(ctx context.Context, sealed []byte) (*PolicyReset, error)
+	hsms      *HSMService
 }
 
 // HSMService has the operations on HSMs, their machines and the connections of key stores.
@@ -332,6 +334,7 @@ func (g *Groups) table() []operation.Row {
 		setCurrent(operation.Read("LocateKey", g.Keys.locateKey, "KeyId", "Label", "OnlyFiles")),
 		setCurrent(operation.Read("TraceCiphertext", g.Keys.traceCiphertext)),
 		setCurrent(operation.Write("ReturnKeys", g.Keys.returnKeys, "DryRun", "Username")),
+		setCurrent(operation.Write("ResetKeyPolicy", g.Keys.resetKeyPolicy)),
 		operation.Write("ForgetBackupFiles", g.Installation.forgetBackupFiles, "FileIds"),
 		operation.Write("PurgeDeletedKeys", g.Keys.purgeDeletedKeys),
 		operation.Write("ForgetMachine", g.HSMs.forgetMachine, "Machine", "AcceptLoss"),
@@ -366,6 +369,8 @@ func (g *Groups) table() []operation.Row {
 		// Whoever may end a power must be able to know when it ends, so this needs no permission.
 		inAccount(operation.Read("GetOutageGrace", g.Common.getOutageGrace).WithOwnAuthorization()),
 		inAccount(likeReading(operation.Read("ListKeyAccess", g.Keys.listKeyAccess, "KeyId", "PrincipalArns", "MaxResults", "NextToken"))),
+		inAccount(needing(setCurrent(operation.Read("ListLockedKeys", g.Keys.listLockedKeys, "KeyId", "WithoutPrincipalArn")),
+			"kms:ListKeys", "iam:GetAccountAuthorizationDetails")),
 		inAccount(likeReadingUsers(operation.Read("ListUserActivity", g.People.listUserActivity, "MaxResults", "NextToken"))),
 		inAccount(likeReading(operation.Read("ListAdministrators", g.People.listAdministrators))),
 		inAccount(likeListRoles(operation.Read("ListTrustedEntities", g.People.listTrustedEntities, "MaxResults", "NextToken"))),

@@ -333,7 +333,7 @@ func (i *core) operator(people *sts.SignIn) operation.Service {
 		Keys: operator.KeyService{
 			Identity: i.identity, Clusters: i.clusters, Stores: i.stores, HSMs: i.hsms, Trail: i.trail, Horizon: i.horizon,
 			Secrets: secrets, Enclaves: i.enclaves, Backups: backups, Database: installation.DatabaseFiles{DB: i.data.DB},
-			OpenReturn: i.data.OpenReturn,
+			OpenReturn: i.data.OpenReturn, OpenReset: i.data.OpenReset,
 		},
 		HSMs: operator.HSMService{Records: i.data.DB, Clusters: i.clusters, Stores: i.stores, HSMs: i.hsms, Machines: i.machines, Restored: i.keysRestored},
 		People: operator.PeopleService{

@@ -200,6 +200,7 @@ func (c *Command) examine(ctx context.Context, account aws.Config, hsms *hsmadmi
 		found.Region = account.Region
 		return found.WithError(err), err
 	}
+	addLockedKeys := c.searchLockedKeys(ctx, account)
 	checks, warnings := c.examineInstallation(ctx, account)
 	found.Installation = append(found.Installation, c.host.Examine(ctx, account, checks, c.Production)...)
 	found.Warnings = append(found.Warnings, c.host.WithPublicURL(warnings)...)
@@ -208,6 +209,7 @@ func (c *Command) examine(ctx context.Context, account aws.Config, hsms *hsmadmi
 			"this requires keyward:CheckInstallation in the management account"))
 	}
 	c.addEndings(ctx, account, &found)
+	addLockedKeys(&found)
 	found.Installation = diagnosis.LinkManuals(found.Installation)
 
 	if c.Key != "" || c.KeyStore != "" {

@@ -68,6 +68,7 @@ func (p *printer) sections(r diagnosis.Report) []section {
 		p.checkSection("installation", installation),
 		p.checkSection("clusters", slices.Concat(r.Clusters, r.ClusterSummaries)))
 	all = append(all, p.expirationSections(expirations)...)
+	all = append(all, p.lockedKeySections(r.LockedKeys)...)
 	for _, text := range r.Warnings {
 		all = append(all, section{state: stateWarning, print: func() { p.warning(text) }})
 	}

@@ -88,6 +88,7 @@ func (g *gatherer) readCalls(ctx context.Context, f *diagnosis.Facts, store stri
 			}
 		}
 		f.DeletedKeys = s.readDeletedKeys(ctx, f.Scope)
+		s.suspectUncounted(failed.Value)
 	}
 
 	for _, r := range s.sample {

@@ -85,11 +85,11 @@ func (g *gatherer) lookUpChanges(ctx context.Context, resources, names []string)
 }
 
 // iamChanges change a principal's permissions. They are not looked up at AWS, which has them only in us-east-1.
-var iamChanges = []string{
+var iamChanges = append([]string{
 	"AddUserToGroup", "RemoveUserFromGroup",
 	"PutUserPolicy", "DeleteUserPolicy", "AttachUserPolicy", "DetachUserPolicy", "PutUserPermissionsBoundary", "DeleteUserPermissionsBoundary",
 	"PutRolePolicy", "DeleteRolePolicy", "AttachRolePolicy", "DetachRolePolicy", "PutRolePermissionsBoundary", "DeleteRolePermissionsBoundary",
-}
+}, diagnosis.PrincipalChanges...)
 
 // readKeyChanges returns the changes with one of the names that concern a key itself, or one of the other resources.
 func (g *gatherer) readKeyChanges(ctx context.Context, key string, names []string, others ...string) diagnosis.Fact[[]diagnosis.Event] {

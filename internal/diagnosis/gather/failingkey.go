@@ -73,6 +73,7 @@ func (s *search) examine(ctx context.Context, stores []diagnosis.Store, about *d
 			k.Files = s.readBackupFiles(ctx, k.ARN)
 		}
 		s.readRights(ctx, k)
+		k.Lock = s.readLock(ctx, k.ARN)
 	}
 	return s.suspects
 }
@@ -193,7 +194,7 @@ func lastSuccess(k *diagnosis.FailingKey, like diagnosis.Event) *diagnosis.Event
 }
 
 // permissionChanges are the changes that can give or take a permission.
-var permissionChanges = append([]string{"PutKeyPolicy", "CreateGrant", "RevokeGrant", "RetireGrant", "UpdateAlias", "DeleteAlias"}, iamChanges...)
+var permissionChanges = append([]string{"PutKeyPolicy", "ResetKeyPolicy", "CreateGrant", "RevokeGrant", "RetireGrant", "UpdateAlias", "DeleteAlias"}, iamChanges...)
 
 // readRights examines the permissions of the callers who have used the key, and have been refused since.
 func (s *search) readRights(ctx context.Context, k *diagnosis.FailingKey) {

@@ -16,6 +16,7 @@ import (
 type eventFilter struct {
 	LookupAttributes   []types.LookupAttribute
 	OnlyRefused        bool
+	OnlyCryptographic  bool
 	StartTime, EndTime *time.Time
 }
 

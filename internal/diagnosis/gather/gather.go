@@ -121,6 +121,9 @@ func readFacts(ctx context.Context, c Config, about Subject) (diagnosis.Facts, e
 	if about.Key != "" {
 		var err error
 		if key, err = g.key(ctx, about.Key); err != nil {
+			if g.readLockedSubject(ctx, &f, about.Key, err) {
+				return f, nil
+			}
 			err = g.explainMissingKey(ctx, &f, about.Key, err)
 			return f, err
 		}

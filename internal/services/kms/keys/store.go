@@ -72,6 +72,9 @@ type Store interface {
 	// KeysWithIAMConditions returns the keys of an account whose policy has the text of a condition key that only IAM policies may have.
 	// An empty account means all. It reads all their policies.
 	KeysWithIAMConditions(ctx context.Context, account string) ([]KeyRef, error)
+	// KeysByPolicy groups the keys of an account that have the same Region, Policy and Bound. An empty
+	// account means all. It omits keys that are pending deletion, and does not verify integrity tags.
+	KeysByPolicy(ctx context.Context, account string) ([][]KeyRef, error)
 	// ExemptGrants returns the foreign grants without Grant.NeedsIAM whose key or grantee is in an account. An empty account means all. It
 	// reads all grants.
 	ExemptGrants(ctx context.Context, account string) ([]Grant, error)
