@@ -17,17 +17,18 @@ import (
 
 // requiredArguments completes the command lines that would otherwise be usage errors.
 var requiredArguments = map[string]string{
-	"admin explain":    "--principal arn:aws:iam::111122223333:root --action kms:ListKeys",
-	"admin hsm-audit":  "--hsm hsm-aaaaaaaaaaa",
-	"admin issuer-ca":  "--issuer https://localhost",
-	"admin key access": "alias/app",
-	"admin restore":    "missing.kwb --check",
-	"admin seed":       "missing.yaml --check",
-	"admin where":      "alias/app",
-	"device check":     "missing",
-	"serve":            "--check --database postgres:///keyward?host=/missing --seal-key missing",
-	"up":               "--check",
-	"xks-proxy run":    "--check --tls-cert missing --tls-key missing",
+	"admin explain":          "--principal arn:aws:iam::111122223333:root --action kms:ListKeys",
+	"admin hsm-audit":        "--hsm hsm-aaaaaaaaaaa",
+	"admin issuer-ca":        "--issuer https://localhost",
+	"admin key access":       "alias/app",
+	"admin key reset-policy": "alias/app",
+	"admin restore":          "missing.kwb --check",
+	"admin seed":             "missing.yaml --check",
+	"admin where":            "alias/app",
+	"device check":           "missing",
+	"serve":                  "--check --database postgres:///keyward?host=/missing --seal-key missing",
+	"up":                     "--check",
+	"xks-proxy run":          "--check --tls-cert missing --tls-key missing",
 }
 
 // offlineCommands can succeed without a server.

@@ -19,7 +19,8 @@ import (
 
 // KeyCommand is `keyward admin key …`.
 type KeyCommand struct {
-	Access keyAccessCommand `cmd:"" help:"Show who can use a KMS key, and who has used it."`
+	Access      keyAccessCommand   `cmd:"" help:"Show who can use a KMS key, and who has used it."`
+	ResetPolicy resetPolicyCommand `cmd:"" help:"Reset the policy of a KMS key that nobody can manage."`
 }
 
 // keyAccessCommand is `keyward admin key access`.

@@ -30,6 +30,7 @@ var destructive = []string{
 	"admin recover --replace", "admin backup --close", "admin where --forget-missing-files", "admin backup-elsewhere",
 	"admin seal add", "admin seal remove", "admin rotate-root-key --adopt", "admin replace-secrets",
 	"admin trail repair --confirm", "admin trail remove --confirm",
+	"admin key reset-policy --force", "admin key reset-policy --policy",
 }
 
 func TestDestructiveCommandsSaySo(t *testing.T) {
