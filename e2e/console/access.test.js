@@ -197,6 +197,25 @@ test('a group is deleted with its users and policies', async () => {
   assert.deepEqual((await callIn(page, 'iam', 'ListGroups', {})).Groups.map((/** @type {AWS.Group} */ group) => group.GroupName), ['security'])
 })
 
+test('the last administrator of a key is not deleted without a warning', async t => {
+  const { Arn } = (await callIn(page, 'iam', 'CreateUser', { UserName: 'owner' })).User
+  const trust = { Effect: 'Allow', Principal: { AWS: Arn }, Action: 'sts:AssumeRole' }
+  const { Role } = await callIn(page, 'iam', 'CreateRole', { RoleName: 'platform', AssumeRolePolicyDocument: JSON.stringify({ Statement: trust }) })
+
+  const views = []
+  for (const [kind, name, AWS] of [['user', 'owner', Arn], ['role', 'platform', Role.Arn]]) {
+    const Policy = JSON.stringify({ Statement: { Effect: 'Allow', Principal: { AWS }, Action: 'kms:*', Resource: '*' } })
+    const id = await createKey({ Policy, BypassPolicyLockoutSafetyCheck: true })
+
+    const open = async (/** @type {typeof page} */ shown) => {
+      await keyboardOf(shown).press('Delete')
+      await shown.getByRole('dialog').getByRole('link', { name: id }).waitFor()
+    }
+    views.push({ name: `last-administrator-${kind}`, address: `${kind}s/${name}`, text: 'Summary', open })
+  }
+  await examine(t, views)
+})
+
 test('a grant', async () => {
   await open(`keys/${key}/access`)
   await press('Create grant')

@@ -73,6 +73,7 @@ declare global {
         ListSeals: [{}, { Seals: Seal[]; Risk?: string; Secret: number; Rotating: boolean; RotationTime?: Date; Problem?: string; HasNodes: boolean }]
         GetKeyUse: [{ KeyId: string; Since?: Date; Until?: Date }, { Uses: DayOfUse[]; CountedSince: Date }]
         ListKeyAccess: [{ KeyId: string; PrincipalArns?: string[]; MaxResults?: number; NextToken?: string }, { Principals: KeyAccess[]; NextToken?: string }]
+        ListLockedKeys: [{ KeyId?: string; WithoutPrincipalArn?: string }, { Keys: LockedKey[]; Truncated: boolean; Incomplete: boolean }]
         DiagnoseKeyStore: [{ CustomKeyStoreId?: string }, { KeyStores: Diagnosis[]; Clients?: Clients; Clusters?: Check[]; Warnings?: string[]
           Overloaded?: boolean; ReportedEndings?: EndingRef[]
           ClusterSummaries?: Check[]; Unchecked?: Unknown[]; OtherRegions?: { Region: string; Count: number; Last: Date }[] }]
@@ -249,6 +250,7 @@ declare global {
     type UserOperation<Name extends string> = Name extends `${infer Verb}*${infer Noun}` ? `${Verb}User${Noun}` : never
     type OfUser = { [Name in keyof PolicyOperations as UserOperation<Name>]: [PolicyOperations[Name][0] & { UserName: string }, PolicyOperations[Name][1]] }
     /** What a statement or grant allows a principal to do with a key. */
+    type LockedKey = { KeyArn: string; Alias: string; DeletedPrincipals?: string[] }
     type KeyAccess = { PrincipalArn: string; Actions: string[]; By: string; PolicyName?: string; GrantId?: string; Conditional: boolean }
     type Service = keyof Services
     type Name<S extends Service> = keyof Services[S] & string

@@ -33,6 +33,7 @@ const kinds = {
   'keyward ListEndings': 'keys keyStores clusters hsms identity settings',
   'keyward ListHsmUsers': 'hsms clusters',
   'keyward ListKeyAccess': 'keys grants identity',
+  'keyward ListLockedKeys': 'keys identity',
   'keyward ListHsmMachines': 'hsms clusters',
   'keyward ListOrphanedKeyMaterial': 'keys keyStores',
   'keyward ListRevokedPeople': 'identity',

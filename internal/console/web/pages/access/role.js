@@ -16,6 +16,7 @@ import { Problem } from '../../problem.js'
 import { html, useState } from '../../vendor/preact.js'
 import { compact } from './document.js'
 import { EntityHistory } from './history.js'
+import { KeysAtRisk, useKeysAtRisk } from './lockedkeys.js'
 import { Boundary, Permissions, removal, usePolicies } from './permissions.js'
 import { RevokeSessions } from './revoke.js'
 import { Trusted, trustCovers, useTrusted } from './trusted.js'
@@ -58,7 +59,7 @@ export function Role({ id, tab }) {
     ]} />
     ${trust ? html`<${Trust} name=${RoleName} policy=${pretty(AssumeRolePolicyDocument)} />` : html`<${Permissions} owner=${{ kind: 'Role', name: id }} />`}
     ${revoking && html`<${RevokeSessions} name=${id} of=${{ RoleName: id }} onClose=${() => setRevoking(false)} />`}
-    ${deleting && html`<${DeleteRole} name=${id} onClose=${() => setDeleting(false)} />`}`
+    ${deleting && html`<${DeleteRole} name=${id} arn=${Arn} onClose=${() => setDeleting(false)} />`}`
 }
 
 /** OpenToStrangers warns of a trust policy that admits other customers of a shared identity provider. @param {{ policy: string }} props */
@@ -95,8 +96,9 @@ function EditTrust({ name, policy, onClose }) {
     <//>`
 }
 
-/** @param {{ name: string, onClose: () => void }} props */
-function DeleteRole({ name, onClose }) {
+/** @param {{ name: string, arn: string, onClose: () => void }} props */
+function DeleteRole({ name, arn, onClose }) {
+  const atRisk = useKeysAtRisk(arn)
   const { policies, error } = usePolicies({ kind: 'Role', name })
   const done = () => {
     onClose()
@@ -105,8 +107,9 @@ function DeleteRole({ name, onClose }) {
   }
   return html`
     <${ActionDialog} title=${`Delete ${name}?`} submit="Delete" confirm=${name} operations=${[...(policies ?? []).map(removal), operation('iam', 'DeleteRole', { RoleName: name })]}
-      why=${!policies && 'Loading role policies …'} onCancel=${onClose} onDone=${done}>
+      why=${policies ? atRisk.why : 'Loading role policies …'} onCancel=${onClose} onDone=${done}>
       <${Problem} error=${error} />
+      <${KeysAtRisk} name=${name} atRisk=${atRisk} />
       <p>The role's active sessions are revoked within a second, and its inline policies are deleted.</p>
       <${Grace} />
       <p>If this role was used to assume other roles, those chained sessions remain valid. To end them too, revoke this role's sessions before you delete the role.</p>

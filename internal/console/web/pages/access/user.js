@@ -12,6 +12,7 @@ import { Problem } from '../../problem.js'
 import { html, useState } from '../../vendor/preact.js'
 import { AccessKeys } from './accesskeys.js'
 import { EntityHistory } from './history.js'
+import { KeysAtRisk, useKeysAtRisk } from './lockedkeys.js'
 import { Boundary, Permissions, removal, usePolicies } from './permissions.js'
 import { WayToPower } from './way.js'
 
@@ -44,11 +45,12 @@ export function User({ id, tab }) {
       { text: 'Security credentials', href: href('users', id, 'security-credentials'), current: credentials },
     ]} />
     ${credentials ? html`<${AccessKeys} user=${id} />` : html`<${Permissions} owner=${{ kind: 'User', name: id }} />`}
-    ${deleting && html`<${DeleteUser} name=${id} onClose=${() => setDeleting(false)} />`}`
+    ${deleting && html`<${DeleteUser} name=${id} arn=${Arn} onClose=${() => setDeleting(false)} />`}`
 }
 
-/** DeleteUser removes what IAM wants to be removed first, and then the user. @param {{ name: string, onClose: () => void }} props */
-function DeleteUser({ name, onClose }) {
+/** DeleteUser removes what IAM wants to be removed first, and then the user. @param {{ name: string, arn: string, onClose: () => void }} props */
+function DeleteUser({ name, arn, onClose }) {
+  const atRisk = useKeysAtRisk(arn)
   const owner = { kind: /** @type {const} */ ('User'), name }
   const { policies, groups, error } = usePolicies(owner)
   const keys = useRead(operation('iam', 'ListAccessKeys', { UserName: name }))
@@ -64,8 +66,9 @@ function DeleteUser({ name, onClose }) {
     go('users')
   }
   return html`
-    <${ActionDialog} title=${`Delete ${name}?`} submit="Delete" confirm=${name} operations=${operations} why=${(!policies || !keys.output) && 'Loading access keys and policies …'} onCancel=${onClose} onDone=${done}>
+    <${ActionDialog} title=${`Delete ${name}?`} submit="Delete" confirm=${name} operations=${operations} why=${!policies || !keys.output ? 'Loading access keys and policies …' : atRisk.why} onCancel=${onClose} onDone=${done}>
       <${Problem} error=${error ?? keys.error} />
+      <${KeysAtRisk} name=${name} atRisk=${atRisk} />
       <p>The user's access keys and inline policies are also deleted. A new user with the same name does not inherit
         this user's permissions from key policies and grants.</p>
       <${Grace} />
