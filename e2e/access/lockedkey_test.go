@@ -102,14 +102,18 @@ func followDoctor(t *testing.T, i, app *keywardtest.Installation, variables stri
 		t.Fatalf("the repair is %+v", repair)
 	}
 
-	printed := must.Value(i.Paste(dir, "", variables, repair[0].Command))(t)
+	must.Value(i.Paste(dir, "", variables, repair[0].Command))(t)
 	app.Shell(dir, platformRole+"fails decrypt; fails as_role aws kms encrypt --plaintext c2VjcmV0 --key-id "+key, "")
 
-	i.Await("the doctor to blame the role's deletion", func() bool {
+	// The role's deletion explains the denial of Encrypt. It has never called Decrypt, so only the
+	// unfinished reset explains that one.
+	i.Await("the doctor to explain both denials", func() bool {
 		report, findings := examineLock(t, i, "")
-		return slices.Equal(findings, []string{"calls-denied"}) &&
+		repair = report.Parts()[0].Repair
+		return slices.Equal(findings, []string{"calls-denied", "calls-denied"}) &&
 			strings.Contains(fmt.Sprint(report.Clients.Findings[0].Evidence), "DeleteRole")
 	})
+	printed := must.Value(i.Paste(dir, "", variables, repair[0].Command))(t)
 
 	must.Value(i.Paste(dir, "", awsCommand.FindAllString(printed, -1)...))(t)
 	app.Await("the decryption", func() bool {

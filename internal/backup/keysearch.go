@@ -49,6 +49,7 @@ func (r *KeyReturn) Search(ctx context.Context, from Restoration) error {
 		case ctx.Err() != nil, errors.Is(err, ErrNoRoom), device.CauseOf(err) == device.LoginRefused:
 			return err
 		case !errors.Is(err, ErrUnrelated):
+			r.Unsearched++
 			r.Notes = append(r.Notes, warningNotes([]error{fmt.Errorf("not searched: %w", err)})...)
 		}
 		failure = cmp.Or(failure, err)

@@ -48,6 +48,7 @@ type KeyReturn struct {
 
 	// Read and Search set these.
 	Made       time.Time // of the file that Read has used
+	Unsearched int       // the number of files that could not be read
 	Searched   int       // the number of files
 	Candidates []*Candidate
 	Older      []string // ARNs of keys with something that is missing, but older than the restored backup

@@ -134,7 +134,8 @@ func (c *chain) blameEntry(f *found, m missingEntry) {
 var aclChanges = []string{"CreateNetworkAclEntry", "ReplaceNetworkAclEntry", "DeleteNetworkAclEntry", "ReplaceNetworkAclAssociation"}
 
 // StateChanges are the names of the events in Key.Changes.
-var StateChanges = []string{"DisableKey", "EnableKey", "ScheduleKeyDeletion", "CancelKeyDeletion", "DeleteImportedKeyMaterial", "DeleteExpiredKeyMaterial", "ImportKeyMaterial"}
+var StateChanges = []string{"DisableKey", "EnableKey", "ScheduleKeyDeletion", "CancelKeyDeletion", "DeleteImportedKeyMaterial", "DeleteExpiredKeyMaterial", "ImportKeyMaterial",
+	"RestoreKey"}
 
 // keyActs has the changes that keep a key from being used, with the states in which they can leave it.
 var keyActs = map[string]struct {
@@ -148,9 +149,23 @@ var keyActs = map[string]struct {
 	"DeleteExpiredKeyMaterial":  {"deleted the expired key material", []kmstypes.KeyState{kmstypes.KeyStatePendingImport}},
 }
 
+// awaitsReview reports whether a key is disabled only because it has returned, and not by a decision.
+func (k *Key) awaitsReview() bool {
+	for _, e := range k.Changes.Value {
+		if e.Name != "RestoreKey" {
+			return k.Metadata.KeyState == kmstypes.KeyStateDisabled && e.Name != "DisableKey" && e.Name != "CancelKeyDeletion"
+		}
+	}
+	return k.Metadata.KeyState == kmstypes.KeyStateDisabled
+}
+
 // authors names the authors of all changes since the key was last enabled, because a repair undoes them all.
 // unknown completes "does not show who".
 func (k *Key) authors(unknown string) string {
+	if all := k.Changes.Value; len(all) > 0 && all[0].Name == "RestoreKey" && k.awaitsReview() {
+		return all[0].did("brought the key back from a backup") + ". Check who can use it first."
+	}
+
 	var acts []Event // newest first
 	for _, e := range k.Changes.Value {
 		if e.Name == "EnableKey" || e.Name == "ImportKeyMaterial" {

@@ -34,11 +34,12 @@ func backupOutlook(files Fact[[]BackupFile], created, lost time.Time) (text, des
 	series := slices.DeleteFunc(slices.Clone(files.Value), func(f BackupFile) bool {
 		return f.Removed || f.destination() != destination
 	})
-	switch until, outcome := removalDate(series, lost); outcome {
+	switch left, until, outcome := removalDate(series, lost); outcome {
 	case alreadyRemoved:
 		return none, ""
 	case removedLater:
-		return text + " until about " + date(until) + ", when retention removes that backup.", destination
+		return fmt.Sprintf("%s. Retention removes that backup after %s, on about %s.",
+			text, count(left, "more backup"), date(until)), destination
 	case neverRemoved:
 		return text + " until somebody removes that backup.", destination
 	default:
@@ -75,9 +76,10 @@ const (
 	alreadyRemoved
 )
 
-// removalDate estimates when the last backup from before a time goes. series has the full backups at
-// its destination, oldest first. Continuous backups stay as long as a full one of their age.
-func removalDate(series []BackupFile, lost time.Time) (time.Time, removal) {
+// removalDate estimates after how many more backups, and when, the last one from before a time goes.
+// series has the full backups at its destination, oldest first.
+// Continuous backups stay as long as a full one of their age.
+func removalDate(series []BackupFile, lost time.Time) (left int, at time.Time, _ removal) {
 	var scheduled []BackupFile // manual backups have no --keep
 	later := 0
 	for _, f := range series {
@@ -91,17 +93,19 @@ func removalDate(series []BackupFile, lost time.Time) (time.Time, removal) {
 
 	if len(scheduled) == 0 {
 		if len(series) == 0 || slices.ContainsFunc(series, func(f BackupFile) bool { return f.Keep == nil }) {
-			return time.Time{}, unknownRemoval
+			return 0, time.Time{}, unknownRemoval
 		}
-		return time.Time{}, neverRemoved
+		return 0, time.Time{}, neverRemoved
 	}
 
 	newest := scheduled[len(scheduled)-1]
-	left := *newest.Keep - int64(later)
+	left = int(*newest.Keep) - later
 	if left <= 0 && !series[0].Begun.Before(lost) {
-		return time.Time{}, alreadyRemoved
+		return 0, time.Time{}, alreadyRemoved
 	}
-	return newest.Begun.Add(time.Duration(max(left, 1)) * usualInterval(scheduled)), removedLater
+
+	left = max(left, 1)
+	return left, newest.Begun.Add(time.Duration(left) * usualInterval(scheduled)), removedLater
 }
 
 // usualInterval returns the median time between backups, which an outage does not distort.

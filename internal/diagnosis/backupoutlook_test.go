@@ -25,9 +25,9 @@ func TestBackupOutlook(t *testing.T) {
 		created time.Time
 		want    []string
 	}{
-		"nightly":         {nightly(five, 8, 12), day(1), []string{date(day(10)), "until about " + date(day(15))}},
+		"nightly":         {nightly(five, 8, 12), day(1), []string{date(day(10)), "3 more backups", date(day(15))}},
 		"after an outage": {append(nightly(five, 1, 1), nightly(five, 9, 12)...), day(1), []string{date(day(15))}},
-		"last day":        {nightly(five, 10, 14), day(1), []string{"until about " + date(day(15))}},
+		"last day":        {nightly(five, 10, 14), day(1), []string{"about " + date(day(15))}},
 		"removed":         {nightly(five, 11, 15), day(1), []string{"no record"}},
 		"too young":       {nightly(five, 8, 12), lost.Add(-time.Minute), []string{"no record"}},
 		"continuous":      {append(nightly(five, 8, 12), continuous), lost.Add(-time.Minute), []string{"continuous", date(day(15))}},

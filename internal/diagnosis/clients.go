@@ -78,6 +78,9 @@ func (k *FailingKey) judged(now time.Time, broken bool) []*streak {
 		if s.cause = k.judge(s, broken); k.isLockedOut(s, s.cause) {
 			s.cause = keyLocked
 		}
+		if k.AwaitsPolicy && s.Denied() && s.cause == ownFault {
+			s.cause = resetUnfinished
+		}
 	}
 	return all
 }
@@ -87,19 +90,20 @@ var failureStates = []string{StateBroken, StateAtRisk, StateRefused, StateEnded}
 
 // outcomes has the state of failures with each cause, and the sentence that explains it.
 var outcomes = map[cause]struct{ state, text string }{
-	ended:        {StateEnded, "Later calls succeeded, or the cause is no longer present."},
-	ownFault:     {StateRefused, "No server-side problem was found."},
-	keyState:     {StateBroken, ""},
-	lostRights:   {StateAtRisk, ""},
-	storeFault:   {StateBroken, "The cause is a key store problem."},
-	noSessions:   {StateAtRisk, "All HSM sessions were in use."},
-	cutOff:       {StateAtRisk, ""},
-	neverUsed:    {StateRefused, "The key was deleted, and these callers never used it."},
-	unknownUse:   {StateAtRisk, "It is unknown whether these callers ever used the key."},
-	missingKey:   {StateAtRisk, "The key is missing from the installation."},
-	lostMaterial: {StateBroken, ""},
-	keyLocked:    {StateBroken, ""},
-	unexplained:  {StateAtRisk, ""},
+	ended:           {StateEnded, "Later calls succeeded, or the cause is no longer present."},
+	ownFault:        {StateRefused, "No server-side problem was found."},
+	keyState:        {StateBroken, ""},
+	lostRights:      {StateAtRisk, ""},
+	storeFault:      {StateBroken, "The cause is a key store problem."},
+	noSessions:      {StateAtRisk, "All HSM sessions were in use."},
+	cutOff:          {StateAtRisk, ""},
+	neverUsed:       {StateRefused, "The key was deleted, and these callers never used it."},
+	unknownUse:      {StateAtRisk, "It is unknown whether these callers ever used the key."},
+	missingKey:      {StateAtRisk, "The key is missing from the installation."},
+	lostMaterial:    {StateBroken, ""},
+	resetUnfinished: {StateAtRisk, ""},
+	keyLocked:       {StateBroken, ""},
+	unexplained:     {StateAtRisk, ""},
 }
 
 // summarize makes one entry of the streaks that have the same error and cause.
@@ -177,7 +181,8 @@ func (c *chain) withCause(wanted cause) iter.Seq2[*FailingKey, []*streak] {
 }
 
 func (s *streak) evidence() Evidence {
-	return newEvidence("cloudtrail:LookupEvents", s.Time, fmt.Sprintf("%s by %s: %s: %s", s.Name, caller(s.Principal), s.ErrorCode, s.ErrorMessage))
+	text := fmt.Sprintf("%s by %s: %s: %s", s.Name, caller(s.Principal), s.ErrorCode, s.ErrorMessage)
+	return newEvidence("cloudtrail:LookupEvents", s.Time, strings.TrimSuffix(text, ": ")) // some errors have no message
 }
 
 // examines reports whether the diagnosis is about a key. Other findings then cover its state and its use.
@@ -217,7 +222,7 @@ func callsDenied(c *chain) (all []found) {
 			all = append(all, k.lostRights(s, strings.Join(actions, ", ")))
 		}
 	}
-	return all
+	return append(all, unfinishedResets(c)...)
 }
 
 func (k *FailingKey) lostRights(s *streak, operations string) found {
@@ -249,6 +254,9 @@ func (k *FailingKey) lostRights(s *streak, operations string) found {
 	f.blame(act{text: text}, r.Changes)
 	f.needs.advice = []string{fmt.Sprintf("Allow %s to call %s on %s again, or stop that client. %s",
 		who, operations, k.Name, text)}
+	if k.AwaitsPolicy {
+		f.needs.steps = []Step{finishReset(k.ARN)}
+	}
 	return f
 }
 

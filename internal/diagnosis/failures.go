@@ -30,6 +30,8 @@ type FailingKey struct {
 	Returns Fact[[]Event]
 
 	Lock *LockedKey // nil unless nobody can change its policy
+	// AwaitsPolicy is set if the key's policy was reset, and nobody has called PutKeyPolicy since.
+	AwaitsPolicy bool
 }
 
 // Count counts a principal's calls of an operation on a day.
@@ -95,18 +97,19 @@ type streak struct {
 type cause int
 
 const (
-	ended        cause = iota
-	ownFault           // the caller's request is wrong, or the caller never had the permission
-	keyState           // the key is disabled, or the like
-	lostRights         // the caller had the permission
-	storeFault         // the key store has a finding that explains it
-	noSessions         // sessionsExhausted reports it
-	cutOff             // an access key, alias or role was changed
-	neverUsed          // the key is deleted, and the caller never used it
-	unknownUse         // the key is deleted, and the caller may have used it
-	missingKey         // the key is gone, and no deletion is on record
-	lostMaterial       // the key lacks the key material of the ciphertext
-	keyLocked          // only a new key policy helps, and nobody can set one
+	ended           cause = iota
+	ownFault              // the caller's request is wrong, or the caller never had the permission
+	keyState              // the key is disabled, or the like
+	lostRights            // the caller had the permission
+	storeFault            // the key store has a finding that explains it
+	noSessions            // sessionsExhausted reports it
+	cutOff                // an access key, alias or role was changed
+	neverUsed             // the key is deleted, and the caller never used it
+	unknownUse            // the key is deleted, and the caller may have used it
+	missingKey            // the key is gone, and no deletion is on record
+	lostMaterial          // the key lacks the key material of the ciphertext
+	resetUnfinished       // the reset of a key policy grants no access by itself
+	keyLocked             // only a new key policy helps, and nobody can set one
 	unexplained
 )
 

@@ -79,6 +79,24 @@ func lockedKeysInUse(c *chain) (all []found) {
 	return all
 }
 
+// unfinishedResets finds clients that are denied between the two steps that unlock a key.
+func unfinishedResets(c *chain) (all []found) {
+	for k, streaks := range c.withCause(resetUnfinished) {
+		all = append(all, found{
+			key:      k,
+			sentence: fmt.Sprintf("The policy of %s was reset, but nobody has granted access since.", k.Name),
+			evidence: []Evidence{streaks[0].evidence()},
+			needs:    needs{steps: []Step{finishReset(k.ARN)}},
+		})
+	}
+	return all
+}
+
+func finishReset(keyARN string) Step {
+	return sealStep("Repeat the reset. It changes nothing, and prints the command that restores access.",
+		"key", "reset-policy", keyARN)
+}
+
 // lockedSubjectLink returns the link of a key for which Facts.LockedSubject is set.
 func (f *Facts) lockedSubjectLink() *Link {
 	return &Link{

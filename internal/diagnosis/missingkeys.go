@@ -63,7 +63,7 @@ func missingKeys(c *chain) (all []found) {
 			name = k.ARN
 		}
 
-		purpose := "Unless the key was deleted on purpose before the audit log begins, bring it back. " + outlookAfterRestore
+		purpose := "Bring the key back, unless it was deleted on purpose long ago. " + outlookAfterRestore
 		steps := []Step{returnStep(purpose, name, k.Files.Value, ""), enableStep(k.ARN)}
 
 		all = append(all, found{

@@ -23,7 +23,8 @@ const discardWait = 75 * time.Second
 
 const (
 	errDiscarding life.Obstacle = "KMS is still deleting its key material from the cluster; repeat the command later"
-	errNoHsmLogin life.Obstacle = "its key material needs the password of an HSM admin; repeat the command"
+	errNoHsmLogin life.Obstacle = "its key material needs the password of an HSM admin; repeat the command in a terminal, " +
+		"or add --password-file FILE"
 )
 
 // returnCluster is the cluster to which a call of ReturnKeys returns key material.

@@ -14,8 +14,9 @@ import (
 
 // retryMistyped calls open again while a passphrase from the prompt is the cause of its failure.
 // open must change nothing until it has used the passphrase. typed receives the answer.
+// reason precedes the first prompt, and may be empty.
 func retryMistyped(
-	ctx context.Context, env cli.Env, open func(ctx context.Context, typed *secret.Bytes) error,
+	ctx context.Context, env cli.Env, reason string, open func(ctx context.Context, typed *secret.Bytes) error,
 ) error {
 	const maxAttempts = 3
 
@@ -27,6 +28,9 @@ func retryMistyped(
 	for attempt := 1; ; attempt++ {
 		var typed secret.Bytes
 		ask := func() (_ secret.Bytes, err error) {
+			if attempt == 1 && reason != "" {
+				_, _ = fmt.Fprintln(env.Stderr, reason)
+			}
 			typed, err = operator.Passphrase(ctx, cli.PassphraseQuestion)
 			return typed, err
 		}

@@ -73,7 +73,7 @@ func (c *RestoreCommand) Run(ctx context.Context, env target.Env) error {
 		KeepHSMs: c.forChart, Request: c.request,
 	}
 
-	err := retryMistyped(ctx, env.Env, func(ctx context.Context, typed *secret.Bytes) error {
+	err := retryMistyped(ctx, env.Env, "", func(ctx context.Context, typed *secret.Bytes) error {
 		from.Typed = typed
 		return c.restore(ctx, env, from)
 	})

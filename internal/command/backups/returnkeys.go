@@ -100,7 +100,8 @@ func (c *RestoreKeys) readBackups(ctx context.Context, env target.Env, report *r
 	source := job.Source(report.place, c.Storage().AsOf(c.AsOfTime()))
 	source.PassphraseFile = c.PassphraseFile
 
-	err := retryMistyped(ctx, env.Env, func(ctx context.Context, typed *secret.Bytes) error {
+	const reason = "A backup does not open with this installation's root key or seal, and may have a passphrase."
+	err := retryMistyped(ctx, env.Env, reason, func(ctx context.Context, typed *secret.Bytes) error {
 		from := source
 		from.Typed = typed
 

@@ -212,7 +212,7 @@ func (r *returnReport) printResult(c *backup.Candidate) {
 	case result.State == "" && result.Problem != "":
 		parts = append(parts, "cannot return")
 	case len(r.job.Names) > 0 && result.Problem == "":
-		parts = append(parts, "the backup has nothing that it lacks, and it is "+string(result.State))
+		parts = append(parts, "found nothing to add; the key is "+string(result.State))
 	}
 
 	if result.Problem != "" {

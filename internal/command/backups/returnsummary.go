@@ -20,6 +20,9 @@ const (
 	maxNameable = 20
 )
 
+const unsearchedHint = "the backups that were not searched may have it; " +
+	"if they have a passphrase, repeat the command with --passphrase-file FILE"
+
 // conclude prints what stays in the backup, and the next steps. It fails unless all keys work.
 func (r *returnReport) conclude() error {
 	var changed, failed int
@@ -115,6 +118,8 @@ func (r *returnReport) printRemedies() {
 		case c.Outcome.Locked, c.Unverified && c.Outcome.Problem != "" && !r.command.DefaultPolicy:
 			r.say(0, "To return %s with the default policy and no grants:", c.Key.ID)
 			r.say(1, "%s", r.command.returnKeys(r.command.next.file, key, "--default-policy"))
+		case c.Outcome.Incomplete && r.job.Unsearched > 0:
+			r.say(0, "The rest of %s was not found: %s.", c.Key.ID, unsearchedHint)
 		case c.Outcome.Incomplete && r.searched:
 			r.say(0, "No backup in %s has the rest of %s. If you have others, specify them with --file.", r.place, c.Key.ID)
 		case c.Outcome.Incomplete:
@@ -156,12 +161,14 @@ const (
 	beingDeleted formerUse = iota
 	outOfUse
 	inUse
+	alreadyHere // it was named, and the command has found nothing to add
 )
 
 var formerUseHeadings = []string{
 	beingDeleted: "These keys were being deleted. Enable one only if that was a mistake:",
 	outOfUse:     "These keys were already out of use. Find out why before you enable one:",
 	inUse:        "These keys were in use. Check who can use each, and then enable it:",
+	alreadyHere:  "These keys were already here, and are disabled. If one has just returned, check and enable it:",
 }
 
 // formerUseOf also asks the audit log, because the backup may precede the deletion.
@@ -187,9 +194,13 @@ func (r *returnReport) printDisabled() {
 		wasUnusable := result.Added || c.Key.Imported() // other existing keys were disabled on purpose
 		works := result.Problem == "" || result.Incomplete
 
-		if result.Changes() && wasUnusable && works && result.State == types.KeyStateDisabled {
+		switch {
+		case !works || result.State != types.KeyStateDisabled:
+		case result.Changes() && wasUnusable:
 			use := formerUseOf(c)
 			groups[use] = append(groups[use], c.Key)
+		case len(r.job.Names) > 0: // an interrupted run may have returned it
+			groups[alreadyHere] = append(groups[alreadyHere], c.Key)
 		}
 	}
 
@@ -217,6 +228,9 @@ func (r *returnReport) failure(failed int) error {
 		problem := fmt.Errorf("found no key with the ID or ARN %s in %s",
 			terminal.Visible(strings.Join(missing, ", ")), terminal.Visible(r.place))
 
+		if r.job.Unsearched > 0 {
+			return cli.Hinted(problem, unsearchedHint)
+		}
 		if r.searched {
 			return cli.Hinted(problem, "check the ID, or specify other backups with --file; "+
 				"to search earlier destinations and deleted files in a bucket: "+r.command.next.locateKey(missing[0]))

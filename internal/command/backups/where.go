@@ -155,6 +155,10 @@ func (w whereabouts) with(f operator.Finding) []operator.KeyPlace {
 	return slices.DeleteFunc(slices.Clone(w.Places), func(p operator.KeyPlace) bool { return p.Finding != f })
 }
 
+func (w whereabouts) canReturn() bool {
+	return slices.ContainsFunc(w.Places, func(p operator.KeyPlace) bool { return p.ReturnCommand != "" })
+}
+
 // text returns the answer for people. Commands have lines of their own.
 func (w whereabouts) text() string {
 	var parts []string
@@ -175,6 +179,9 @@ func (w whereabouts) text() string {
 			lines = append(lines, "  "+terminal.Visible(p.Name+": "+p.Detail))
 			if p.Until != "" {
 				lines = append(lines, "    until "+terminal.Visible(p.Until))
+			}
+			if p.Command != "" && p.Finding == operator.Has && w.canReturn() {
+				lines = append(lines, "    do not run this if you need the key, because it destroys this copy:")
 			}
 			if p.Command != "" {
 				lines = append(lines, "      "+terminal.VisibleLines(p.Command))

@@ -74,6 +74,7 @@ func (s *search) examine(ctx context.Context, stores []diagnosis.Store, about *d
 		}
 		s.readRights(ctx, k)
 		k.Lock = s.readLock(ctx, k.ARN)
+		k.AwaitsPolicy = s.awaitsPolicy(ctx, k)
 	}
 	return s.suspects
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/cloudtrail/types"
@@ -11,6 +12,7 @@ import (
 
 	"keyward/internal/base/arn"
 	"keyward/internal/diagnosis"
+	"keyward/internal/services/kms/access"
 )
 
 // LockedKeys searches for keys that nobody can manage, or examines only the key with a name. It may
@@ -48,6 +50,17 @@ func (g *gatherer) readLock(ctx context.Context, name string) *diagnosis.LockedK
 		return nil
 	}
 	return &found[at]
+}
+
+// awaitsPolicy returns the value for FailingKey.AwaitsPolicy. A reset with --policy has no second step.
+func (g *gatherer) awaitsPolicy(ctx context.Context, k *diagnosis.FailingKey) bool {
+	if g.AWS.BaseEndpoint == nil || !slices.ContainsFunc(k.Uses, func(e diagnosis.Event) bool { return e.Denied() }) {
+		return false
+	}
+
+	changes := g.readKeyChanges(ctx, k.ARN, []string{"ResetKeyPolicy", "PutKeyPolicy"}).Value
+	return len(changes) > 0 && changes[0].Name == "ResetKeyPolicy" &&
+		strings.Contains(changes[0].Request, access.RecoveryStatement("").Sid)
 }
 
 // readLockedSubject handles the error of describing the key that a diagnosis is about. It reports
