@@ -7,6 +7,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -128,7 +129,6 @@ func (f *filler) fill() {
 		f.otherAccount()
 	}
 	if *kind == "sqlite" || *kind == "postgres" {
-		f.returnedMaterial()
 		f.storeKeys()
 		f.hsmUsers()
 		f.deletedCluster()
@@ -138,7 +138,47 @@ func (f *filler) fill() {
 	}
 	f.people()
 	f.enclaveRoot()
-	f.replaceSecrets() // last: a later change of a cluster would get an interim backup, which expires after a day
+
+	// No cluster may change after this: it would get an interim backup, which expires after a day.
+	replaced := time.Now()
+	f.replaceSecrets()
+	f.awaitClusterBackups(replaced)
+
+	if *kind == "sqlite" || *kind == "postgres" {
+		f.returnedMaterial()
+	}
+}
+
+// awaitClusterBackups waits until each active cluster has a finished backup that began after since.
+// Otherwise the next start would make the backup, and list one that the archive lacks.
+func (f *filler) awaitClusterBackups(since time.Time) {
+	f.t.Helper()
+
+	clusters, _ := f.call("", "DescribeClusters", nil)["Clusters"].([]any)
+	for _, listed := range clusters {
+		cluster := listed.(members)
+		if cluster["State"] != "ACTIVE" {
+			continue
+		}
+
+		ready := members{"Filters": members{
+			"clusterIds": []any{cluster["ClusterId"]},
+			"states":     []any{"READY"},
+		}}
+		f.i.Await("the backup of a cluster", func() bool {
+			return hasBackupAfter(f.call("", "DescribeBackups", ready), since)
+		})
+	}
+}
+
+// hasBackupAfter reports whether an answer of DescribeBackups has a backup that began after since.
+func hasBackupAfter(answer members, since time.Time) bool {
+	backups, _ := answer["Backups"].([]any)
+
+	return slices.ContainsFunc(backups, func(backup any) bool {
+		created, err := time.Parse(time.RFC3339, backup.(members)["CreateTimestamp"].(string))
+		return err == nil && created.After(since)
+	})
 }
 
 func (f *filler) keys() {

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"keyward/internal/keywardtest"
 	"keyward/internal/storage/postgrestest"
@@ -36,6 +37,7 @@ func TestSave(t *testing.T) {
 		f.i, f.saved = openTwice(t, unpack(t, archive(*from)))
 		f.saved.checkCalls(t, f.i)
 		f.use("later", "", "alias/app")
+		f.awaitClusterBackups(time.Now().Add(-24 * time.Hour)) // the daily ones may be due
 	} else {
 		f.saved.provider = startProvider(t, f.saved)
 		f.i = startNew(t, f.saved.provider.env)
@@ -50,6 +52,7 @@ keyward admin trail deliver; keyward admin backup --to backup.kwb --passphrase-f
 		f.i.Shell(dir, "keyward admin trail deliver", "")
 	}
 	f.i.Stop()
+	stopped := time.Now()
 	// The next start, which reads the lists, must not change the saved files.
 	f.i.Shell(dir, `
 if [ -n "${SEAL_KEY:-}" ]; then
@@ -63,6 +66,9 @@ if [ -n "${DATABASE:-}" ]; then pg_dump --file=database.sql "$DATABASE"; fi`, ""
 	var err error
 	if f.saved.Lists, err = readLists(t.Context(), f.i.Config()); err != nil {
 		t.Fatal(err)
+	}
+	if hasBackupAfter(f.saved.Lists["us-east-1 DescribeBackups"].(members), stopped) {
+		t.Fatal("the lists have a cluster backup that was made after the data had been saved")
 	}
 	text, err := json.MarshalIndent(f.saved, "", " ")
 	if err != nil {
