@@ -89,7 +89,7 @@ func TestDamagedKeys(t *testing.T) {
 	keywardtest.WantTexts(t, apitest.Scrape(t, i), "\nkeyward_backup_found_damage 1")
 	prints(`fails 1 keyward admin restore-keys --file files/$(ls files | head -1) --key `+*rotated, "--seal-key")
 	prints("fails 1 repair --key "+*deleted, "there is no such key")
-	prints("repair --key "+*imported, "the key is not corrupted")
+	prints("fails 1 repair --key "+*imported, "restore-keys --missing")
 	prints(`fails keyward doctor >said; fails 1 eval "$(sed -n '/admin restore-keys/,/[^\\]$/p' said)"`, *badPolicy+": restored its policy",
 		*badName+": restored its record", *olderPolicy+": nothing was changed", *olderPolicy+": the replacement policy is {", *lost+": nothing was changed")
 	prints("fails 1 repair --key "+*olderPolicy+"; repair --force --key "+*olderPolicy, "restored its policy (from before")
