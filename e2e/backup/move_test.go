@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 	"github.com/jackc/pgx/v5"
 
 	"keyward/internal/keywardtest"
@@ -57,8 +58,24 @@ func TestMoveThroughPostgres(t *testing.T) {
 	b.compareRows(b.complete()[0])
 
 	copied := keywardtest.Start(t, keywardtest.Options{Data: b.restoreWithDatabase(server)})
+	finishReconnecting(t, copied)
 	apitest.CheckDecrypts(t, copied, sealed)
 	apitest.CheckDecrypts(t, copied, sealedByHSM)
+}
+
+// finishReconnecting completes a round of reconnect that was under way when the backup was made.
+func finishReconnecting(t *testing.T, i *keywardtest.Installation) {
+	t.Helper()
+
+	var state types.ConnectionStateType
+	i.Await("the key store to settle", func() bool {
+		state = exampletest.Store(t, i).ConnectionState
+		return state != types.ConnectionStateTypeConnecting && state != types.ConnectionStateTypeDisconnecting
+	})
+
+	if state == types.ConnectionStateTypeDisconnected {
+		exampletest.NewOwner(t, i).Connect(types.ConnectionStateTypeConnected, "")
+	}
 }
 
 // hasTables reports whether any table is in a database.
