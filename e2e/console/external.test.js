@@ -54,6 +54,7 @@ test('create a store from the proxy\'s file, and connect it', async () => {
 
 test('change the credential while the store is connected', async () => {
   proxy('credential', 'add')
+  await main.getByText('Connected', { exact: true }).first().waitFor() // the dialog keeps the state that it opens with
   await choose('Edit')
   const file = page.getByLabel('Proxy configuration file')
   const fileWith = (/** @type {object} */ members) => ({
@@ -115,6 +116,7 @@ test('create a key, which prevents the deletion of the store', async () => {
   await press('Create a KMS key in this key store')
   await press('Next')
   await page.getByLabel('External key ID').fill('payroll')
+  await main.getByRole('radio').first().waitFor()
   assert.equal(await main.getByRole('radio').count(), 1) // not the store with a cluster
   await look(page, 'external-key-wizard')
   await press('Next')
