@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"keyward/internal/base/terminal"
-	"keyward/internal/diagnosis"
 )
 
 // maxDescribed limits the files of each kind that get a warning.
@@ -58,10 +57,10 @@ func (l LeftBehind) ReturnAdvice(file string, asOf time.Time, command func(words
 
 	var text string
 	for _, newer := range l.Newer[:min(len(l.Newer), maxCommands)] {
-		text += "\n  " + command(diagnosis.ReturnKeysCommand(newer.Path, AsOfArgs(asOf)...)...)
+		text += "\n  " + command(ReturnKeysCommand(newer.Path, AsOfArgs(asOf)...)...)
 	}
 	if l.Hidden.Later > 0 {
-		text += "\n  " + command(diagnosis.ReturnKeysCommand(DestinationOf(file), "--as-of", "LATER-TIME")...)
+		text += "\n  " + command(ReturnKeysCommand(DestinationOf(file), "--as-of", "LATER-TIME")...)
 	}
 
 	if text == "" {

@@ -29,6 +29,11 @@ type HSMAdmin struct {
 	KeepLastAttempt bool // see hsmclient.Credentials
 }
 
+// ReturnKeysCommand returns the words of the command that adds a backup's keys to a running installation.
+func ReturnKeysCommand(file string, flags ...string) []string {
+	return append([]string{"keyward", "admin", "restore-keys", "--file", file, "--missing"}, flags...)
+}
+
 // Plan sets the Outcome of each candidate, and changes nothing. It returns the logins that Run
 // needs, by key store.
 func (r *KeyReturn) Plan(ctx context.Context) (map[string]operator.HsmLogin, error) {

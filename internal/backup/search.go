@@ -17,7 +17,6 @@ import (
 	"keyward/internal/base/hardening"
 	"keyward/internal/base/rootkey"
 	"keyward/internal/base/terminal"
-	"keyward/internal/diagnosis"
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/installation"
 	"keyward/internal/operator"
@@ -81,7 +80,7 @@ func SearchFiles(ctx context.Context, s Search) (places []operator.KeyPlace, err
 		failed := file.withDatabase(ctx, path, root, func(i *installation.Installation) error { return file.read(ctx, i, &s.Key) })
 		found[file.record.ID] = true
 		if file.canReturn(s.Deleted, s.DeletedMaterial) && !file.made.Before(source.made) {
-			source = returnSource{file.made, len(places), diagnosis.ReturnKeysCommand(path, AsOfArgs(asOf)...)}
+			source = returnSource{file.made, len(places), ReturnKeysCommand(path, AsOfArgs(asOf)...)}
 		}
 		return file.place(failed)
 	}

@@ -164,10 +164,15 @@ func (k *FailingKey) Worked(principal, operation string) bool {
 // serviceErrors are the errors for which no caller is to blame.
 var serviceErrors = []string{"DisabledException", "KMSInvalidStateException", "KMSInternalException", "KeyUnavailableException", "DependencyTimeoutException"}
 
+// saysWithdrawn reports whether the error says that a key is disabled, or pending deletion or import.
+func (s *streak) saysWithdrawn(keyARN string) bool {
+	return s.ErrorCode == "DisabledException" || strings.Contains(s.ErrorMessage, keyARN+" is pending")
+}
+
 // judge returns the cause of a streak. broken says whether the key's store has a finding of that severity.
 func (k *FailingKey) judge(s *streak, broken bool) cause {
 	inStore := k.Metadata.CustomKeyStoreId != nil
-	withdrawn := s.ErrorCode == "DisabledException" || strings.Contains(s.ErrorMessage, k.ARN+" is pending")
+	withdrawn := s.saysWithdrawn(k.ARN)
 	switch {
 	case s.LacksMaterial && len(k.Returns.Value) > 0 && !k.Returns.Value[0].Time.Before(s.Time):
 		return ended

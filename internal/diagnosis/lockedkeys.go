@@ -3,7 +3,6 @@ package diagnosis
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"keyward/internal/base/arn"
 )
@@ -113,8 +112,7 @@ func (k *FailingKey) isLockedOut(s *streak, otherwise cause) bool {
 	case s.Denied():
 		return slices.Contains(k.Lock.DeletedPrincipals, s.Principal)
 	default: // if the key can be described, callsRefused has better advice
-		withdrawn := s.ErrorCode == "DisabledException" || strings.Contains(s.ErrorMessage, k.ARN+" is pending")
-		return withdrawn && otherwise == unexplained
+		return s.saysWithdrawn(k.ARN) && otherwise == unexplained
 	}
 }
 

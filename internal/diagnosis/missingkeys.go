@@ -8,11 +8,6 @@ import (
 	"keyward/internal/base/terminal"
 )
 
-// ReturnKeysCommand returns the words of the command that adds a backup's keys to a running installation.
-func ReturnKeysCommand(file string, flags ...string) []string {
-	return append([]string{"keyward", "admin", "restore-keys", "--file", file, "--missing"}, flags...)
-}
-
 // returnStep searches the backups for a key or its key material. holder is the destination of a
 // backup that should have it, or "".
 func returnStep(purpose, key string, files []BackupFile, holder string) Step {

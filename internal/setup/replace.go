@@ -11,7 +11,6 @@ import (
 	"keyward/internal/base/arn"
 	"keyward/internal/base/rootkey"
 	"keyward/internal/base/terminal"
-	"keyward/internal/diagnosis"
 	"keyward/internal/systemd"
 )
 
@@ -90,7 +89,7 @@ func (h *host) backUpReplaced(ctx context.Context) error {
 		h.printf("Saved the existing installation. To undo this restore:\n  %s\n",
 			terminal.Command("keyward", "setup", "--restore", file))
 		h.printf("To add only its newer keys to the restored installation:\n  %s\n",
-			terminal.Command(diagnosis.ReturnKeysCommand(file)...))
+			terminal.Command(backup.ReturnKeysCommand(file)...))
 	}
 	return ctx.Err()
 }
