@@ -10,6 +10,7 @@ import (
 	"keyward/internal/base/fault"
 	"keyward/internal/base/sealedsetting"
 	"keyward/internal/hsm/hsmproto"
+	"keyward/internal/services/cloudtrail"
 	"keyward/internal/storage/sqlstore"
 )
 
@@ -35,7 +36,7 @@ func (i *Installation) RecordsFingerprint(ctx context.Context) (sqlstore.Fingerp
 // isConfiguration reports whether a change of a setting is worth a backup.
 func isConfiguration(setting string) bool {
 	return sealedsetting.Is(setting) || setting == EnclaveRootsSetting ||
-		setting == sqlstore.ReplacementSetting
+		setting == sqlstore.ReplacementSetting || setting == cloudtrail.LimitsSetting
 }
 
 // readVersion scans the database. manifests are those of the running clusters.

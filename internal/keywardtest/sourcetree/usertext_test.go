@@ -13,7 +13,7 @@ var noUserText = []string{
 	"command/drill/", "command/login/cache.go", "command/login/profile.go", "command/hsms/pkcs11check.go", "hsm/addressbook/", "hsm/hsmnode/",
 	"installation/knownseals.go", "installation/socket_linux.go", "server/machines.go",
 	"services/cloudhsm/", "storage/", "xksproxy/audit.go", "xksproxy/stamp.go", "xksproxy/xkskeys/counts.go",
-	"base/runas/", "base/servicedir/", "command/target/servicefiles.go", "setup/", "services/cloudtrail/conflict.go",
+	"base/runas/", "base/servicedir/", "command/target/servicefiles.go", "setup/", "services/cloudtrail/conflict.go", "services/cloudtrail/limits.go",
 	"systemd/check.go", "systemd/upgrade.go",
 	"systemd/unit.go", // environment files must be read exactly as systemd reads them
 }

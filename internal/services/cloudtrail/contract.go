@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"keyward/internal/api/audit"
 	"keyward/internal/base/arn"
 )
 
@@ -24,6 +25,9 @@ type Store interface {
 	// Expired returns at most limit segments whose Last is before t and whose log file was written. With undelivered, it also
 	// returns others, unless a file was planned since t.
 	Expired(ctx context.Context, t time.Time, undelivered bool, limit int) ([]*Segment, error)
+	// Archived returns at most limit segments, the oldest first, whose log file is written, is in a
+	// written digest, and has only events before t. With undelivered, it adds those in no file.
+	Archived(ctx context.Context, t time.Time, undelivered bool, limit int) ([]*Segment, error)
 	// Removable returns at most limit segments whose Last is before e.Before, and that are in no file or in one that e removes.
 	Removable(ctx context.Context, e Early, limit int) ([]*Segment, error)
 	// Prune deletes segments and their terms, which must be set. It also deletes the uses of keys before the day of the newest one and the
@@ -36,6 +40,10 @@ type Store interface {
 	// Sweep deletes all terms and uses up to the end of a day, in many transactions. If it is
 	// interrupted, Unswept still returns the day.
 	Sweep(ctx context.Context, day int64) error
+
+	Extent(ctx context.Context) (Extent, error)
+	// Volume estimates the size of the segments whose Last is between two times.
+	Volume(ctx context.Context, from, to time.Time) (Volume, error)
 
 	// Settled returns the last number that a segment got, and waits until no transaction can add a segment with this or a smaller number.
 	Settled(ctx context.Context) (int64, error)
@@ -96,6 +104,9 @@ type Store interface {
 	// Files calls yield with all files whose number is greater than after, oldest first.
 	Files(ctx context.Context, after int64, yield func(*File) error) error
 	WritableSettings
+	// ChangeSettings runs change in a transaction with the event, which may be nil. It may run it
+	// several times.
+	ChangeSettings(ctx context.Context, event *audit.Event, change func(WritableSettings) error) error
 	// InitSetting stores a small value unless there is one, and returns the stored one.
 	InitSetting(ctx context.Context, name string, value []byte) (stored []byte, err error)
 }

@@ -21,7 +21,7 @@ const (
 // errOtherContent is returned for a copy that would differ from the original.
 var errOtherContent = errors.New("the database no longer has the events as they were delivered, or another release of keyward compressed them")
 
-// copyFiles writes the files of other nodes that the directory lacks. It skips files older than Retention, because their events may be
+// copyFiles writes the files of other nodes that the directory lacks. It skips files whose events may be
 // pruned. It also notes when any node last delivered log files.
 func (s *Service) copyFiles(ctx context.Context) error {
 	now := s.config.Now()
@@ -35,6 +35,7 @@ func (s *Service) copyFiles(ctx context.Context) error {
 	complete, old := s.copied, true
 	before := s.delivered
 	var missing []*File
+	var elsewhere int
 	err := s.config.Store.Files(ctx, s.copied, func(f *File) error {
 		if f.Kind == Log && f.End.After(s.delivered) && !f.End.After(now) {
 			s.delivered = f.End
@@ -46,7 +47,9 @@ func (s *Service) copyFiles(ctx context.Context) error {
 			return nil
 		}
 		there, err := s.has(f)
-		if !there {
+		if expired := f.End.Before(v.boundary) || f.Kind == Log && f.Newest.Before(v.boundary); !there && expired {
+			elsewhere++
+		} else if !there {
 			missing = append(missing, f)
 		}
 		return err
@@ -58,6 +61,10 @@ func (s *Service) copyFiles(ctx context.Context) error {
 		if err := s.copyFile(ctx, f); err != nil {
 			return err
 		}
+	}
+	if elsewhere > 0 {
+		s.config.Log.Warn("this node lacks audit log files whose events have left the database: copy them from another node",
+			"files", elsewhere, "before", v.boundary)
 	}
 	s.copied, s.compared = complete, now
 	if s.delivered.After(before) { // by another node

@@ -4,7 +4,7 @@
 // A record has three stages. Storage first stores it with its call, as a line (package audit). In the background,
 // lines are packed into compressed segments. The same transaction deletes the lines, so each record exists exactly
 // once. Finally, the records are written to log files, whose hashes are listed in signed digests. Each digest contains
-// the signature of the previous one. Segments can be searched for 90 days. Files remain for ever, or for Config.Days.
+// the signature of the previous one. Segments can be searched for 90 days, or for Limits.Days (boundary.go). Files remain for ever, or for Config.Days.
 //
 // Segments with many keys or callers are indexed later, in batches (deferred.go).
 //

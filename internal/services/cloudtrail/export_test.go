@@ -62,3 +62,6 @@ var FailedTerm = onlyFailed.term
 
 // SearchAtMost makes Find stop after a number of events.
 func SearchAtMost(s *Service, events int) { s.maxSearched = events }
+
+// PutSigned stores a signed setting.
+var PutSigned = (*Service).putSigned

@@ -155,8 +155,9 @@ func (s *Service) KeyUses(ctx context.Context, scope arn.Scope, keyID string, fi
 // CompleteSince returns the time since which History has all changes, and all uses of keys are counted.
 func (s *Service) CompleteSince(ctx context.Context) (time.Time, error) {
 	newest, err := s.config.Store.Unindexed(ctx, 1)
+	since := s.config.Now().Add(-Retention)
 	if len(newest) > 0 {
-		return newest[0].Last, err
+		since = newest[0].Last
 	}
 	var record struct{ Removed Early }
 	text, unread := s.config.Store.Setting(ctx, earlySetting)
@@ -164,7 +165,9 @@ func (s *Service) CompleteSince(ctx context.Context) (time.Time, error) {
 		err = errors.Join(err, unread)
 	}
 	_ = json.Unmarshal(text, &record) // it needs no signature, because it can only shorten the time that counts as complete
-	return slices.MaxFunc([]time.Time{s.config.Now().Add(-Retention), record.Removed.Before}, time.Time.Compare), err
+
+	boundary, unread := s.claimedBoundary(ctx)
+	return later(since, later(record.Removed.Before, boundary)), errors.Join(err, unread)
 }
 
 // indexAtOnce is the number of segments that indexEarlier reads at once.

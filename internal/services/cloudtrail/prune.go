@@ -17,8 +17,17 @@ const (
 // prune deletes some segments that are in files and too old for lookups, and reports whether there may be more. If no process delivers files, it
 // deletes all that are too old.
 func (s *Service) prune(ctx context.Context) (more bool, err error) {
+	more, err = s.pruneSome(ctx, func() ([]*Segment, error) { return s.expired(ctx) })
+	if more || err != nil {
+		return more, err
+	}
+	return s.pruneEarly(ctx)
+}
+
+// pruneSome deletes a round's share of the segments that next returns.
+func (s *Service) pruneSome(ctx context.Context, next func() ([]*Segment, error)) (more bool, err error) {
 	for segments, events := 0, 0; segments < prunePerRound && events < pruneEvents; segments += pruneAtOnce {
-		old, err := s.expired(ctx)
+		old, err := next()
 		if err != nil || len(old) == 0 {
 			return false, err
 		}

@@ -42,6 +42,10 @@ func (s *Service) ReplaceKey(ctx context.Context, tx KeyTx, next *rsa.PrivateKey
 	if err != nil {
 		return "", err
 	}
+	limits, err := s.readLimits(ctx, tx)
+	if err != nil && !errors.Is(err, ErrUntrustedLimits) {
+		return "", err
+	}
 	now := s.config.Now().UTC().Truncate(time.Second)
 	if len(keys) > 0 {
 		old := &keys[len(keys)-1]
@@ -62,6 +66,11 @@ func (s *Service) ReplaceKey(ctx context.Context, tx KeyTx, next *rsa.PrivateKey
 	}
 	if err := s.putSealed(ctx, tx, sealedsetting.TrailKey, x509.MarshalPKCS1PrivateKey(next)); err != nil {
 		return "", err
+	}
+	if !limits.Changed.IsZero() {
+		if err := s.putSigned(ctx, tx, LimitsSetting, limits); err != nil {
+			return "", err
+		}
 	}
 	public := publicKey(next)
 	return public.Fingerprint, publish(ctx, tx, keys.public(), public, now)

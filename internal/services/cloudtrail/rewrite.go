@@ -37,14 +37,14 @@ func (s *Service) Rewrite(ctx context.Context) (missing int, err error) {
 		if !f.Written { // the next delivery writes it
 			return nil
 		}
-		pruned, empty, err := s.rewriteLog(ctx, f, v.early)
+		pruned, empty, err := s.rewriteLog(ctx, f, v)
 		switch {
 		case empty: // its segments were removed before it was written
 		case !pruned:
 			if kept.IsZero() || f.Newest.Before(kept) {
 				kept = f.Newest
 			}
-		case !kept.IsZero() && f.Oldest.After(kept): // pruning and backups drop the oldest events first, so someone has deleted these
+		case !kept.IsZero() && f.Oldest.After(kept) && !f.Newest.Before(v.boundary): // pruning and backups drop the oldest events first, so someone has deleted these
 			return errOtherContent
 		default:
 			r.Until = max(r.Until, f.Digest)
@@ -74,7 +74,7 @@ func (s *Service) Rewrite(ctx context.Context) (missing int, err error) {
 }
 
 // rewriteLog writes a log file again, unless some of its events were pruned.
-func (s *Service) rewriteLog(ctx context.Context, f *File, early Early) (pruned, empty bool, err error) {
+func (s *Service) rewriteLog(ctx context.Context, f *File, v *verifier) (pruned, empty bool, err error) {
 	same, some, err := compareLog(ctx, s.config.Store, *f)
 	if errors.Is(err, errSegment) {
 		err = errors.Join(errOtherContent, err)
@@ -82,7 +82,8 @@ func (s *Service) rewriteLog(ctx context.Context, f *File, early Early) (pruned,
 	if err != nil {
 		return false, false, err
 	}
-	if mayBePruned := !some || f.Oldest.Before(s.config.Now().Add(-Retention)) || early.covers(f); !same && mayBePruned {
+	expired := f.Oldest.Before(s.config.Now().Add(-Retention)) || f.Newest.Before(v.boundary)
+	if mayBePruned := !some || expired || v.early.covers(f); !same && mayBePruned {
 		return true, false, nil
 	}
 	return false, !some, s.writeFile(ctx, f)

@@ -20,7 +20,7 @@ import (
 	"keyward/internal/base/rootkey"
 )
 
-// Retention is how long events can be looked up, measured with the installation's clock.
+// Retention is how long events can be looked up at most, measured with the installation's clock.
 const Retention = 90 * 24 * time.Hour
 
 // Limits of one round of background work.
@@ -84,6 +84,9 @@ type Service struct {
 
 	useReaders chan struct{} // a semaphore for KeyUses
 
+	witness  limitsWitness
+	verified atomic.Pointer[verifiedLimits]
+
 	maxSearched int // events for a page of Find
 
 	packing    sync.Mutex              // held while events are packed
@@ -117,6 +120,7 @@ func New(c Config) *Service {
 	s := &Service{config: c, lookups: quota.NewBuckets[arn.Scope](maxLookups), wake: make(chan struct{}, 1), moved: make(chan struct{}, 1)}
 	s.maxSearched, s.packSize = maxSearched, packBytes
 	s.useReaders = make(chan struct{}, maxUseReaders)
+	s.witness.dir = c.Dir
 	s.complete.Store(c.Now().UnixMilli())
 	return s
 }

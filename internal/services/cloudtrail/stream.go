@@ -26,10 +26,10 @@ const mergeReach = 100_000
 
 // Notices of a page.
 const (
-	noticePruned = "Events after the position may be missing, because the database keeps events for only 90 days, or until an operator removes them. " +
+	noticePruned = "Events after the position may be missing, because they have expired in the database, or an operator has removed them. " +
 		"The stream continues with the oldest remaining ones. The files of the audit trail may have the others."
 	noticeRestored = "The installation was restored from a backup. " +
-		"Events are missing if they were recorded after that backup, or if its --event-days left them out."
+		"Events are missing if they were recorded after that backup, or if it left them out because of its size limit or --event-days."
 	noticeDamaged = "%d events are missing, because the segment %d in the database is damaged. The files of the audit trail may have them."
 )
 

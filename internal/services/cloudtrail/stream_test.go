@@ -133,9 +133,9 @@ func TestStreamReportsPrunedEvents(t *testing.T) {
 	w.prune()
 
 	left := []string{w.kept[1], w.kept[3]}
-	away.expect(left, "only 90 days")
+	away.expect(left, "have expired")
 	away.expect(nil)
-	before.expect(left[1:], "only 90 days")
+	before.expect(left[1:], "have expired")
 	current.expect(nil)
 	w.follow(&time.Time{}).expect(left)
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"keyward/internal/base/delay"
+	"keyward/internal/base/fault"
 )
 
 // Deleting a segment's terms would mean parsing its records again, and rewriting a database page for
@@ -30,20 +31,29 @@ func (s *Service) runSweeps(ctx context.Context) {
 
 // sweep does nothing unless another day has been pruned completely.
 func (s *Service) sweep(ctx context.Context) error {
+	claimed, err := s.claimedBoundary(ctx)
+	if fault.UnlessNoProof(err) != nil {
+		return err
+	}
+
 	expiry := s.config.Now().Add(-Retention)
-	day, found, err := s.config.Store.Unswept(ctx, DayOf(expiry))
+	day, found, err := s.config.Store.Unswept(ctx, DayOf(later(expiry, claimed)))
 	if err != nil || !found {
 		return err
 	}
 
 	// While the day has segments, pruning would ask for another sweep.
 	oldest, err := s.config.Store.Expired(ctx, expiry, s.config.Dir == "", 1)
+	if err == nil && len(oldest) == 0 && claimed.After(expiry) {
+		oldest, err = s.config.Store.Archived(ctx, claimed, false, 1)
+	}
 	if err != nil || len(oldest) > 0 && DayOf(oldest[0].Last) <= day {
 		return err
 	}
 
-	if DayOf(s.config.Horizon(ctx).Add(-Retention)) <= day {
-		return nil
+	boundary, err := s.boundary(ctx, s.config.Store)
+	if err != nil || DayOf(later(s.config.Horizon(ctx).Add(-Retention), boundary)) <= day {
+		return err
 	}
 	return s.config.Store.Sweep(ctx, day)
 }

@@ -56,6 +56,7 @@ type Report struct {
 	Undigested             int // log files that are in no digest yet
 	Removed                Removed
 	RemovedBefore          time.Time // see Service.RemoveEarly
+	ExpiredBefore          time.Time // earlier events may be only in the files; see boundary.go
 	Repairs                []Repair  // in the verified log files
 	Findings               []Finding
 }
@@ -65,6 +66,7 @@ type Report struct {
 // error only if something cannot be checked. Files that are delivered meanwhile cause no findings.
 func Verify(ctx context.Context, s Source) (Report, error) {
 	v := verifier{Source: s, paths: map[string]bool{}, digests: map[arn.Scope][]*chained{}, listed: map[string]bool{}, known: map[string]*File{}}
+	v.spans = map[string]eventSpan{}
 	// List files first: each file is recorded in the database before it is written, so all files found now will be
 	// known.
 	if err := v.walk(); err != nil {
@@ -82,6 +84,7 @@ func Verify(ctx context.Context, s Source) (Report, error) {
 		err = v.readEarly(ctx) // last, because events may have been removed meanwhile
 	}
 	v.forgiveEarly()
+	v.forgiveExpired()
 	v.report.RemovedBefore = v.early.Before
 	v.forgiveRemoved()
 	slices.SortStableFunc(v.report.Findings, func(a, b Finding) int { return cmp.Compare(a.Path, b.Path) })
@@ -96,8 +99,12 @@ type verifier struct {
 	known   map[string]*File
 	report  Report
 
+	spans map[string]eventSpan // of the log files in verified digests; nil if it is not needed
+
 	early     Early // see earlySetting
 	mayRemove bool  // the present key has signed early; a retired one may be stolen
+
+	boundary time.Time // see boundarySetting
 }
 
 // chained is a digest file. file is nil if it could not be read.
@@ -336,6 +343,7 @@ func (v *verifier) verifyLogs(c *chained) {
 			v.addFinding(l.Object, "listed by two digests, one of them %s", c.path)
 		}
 		v.listed[l.Object] = true
+		v.noteSpan(l, c.path)
 		v.verifyLog(l.Object, l.HashValue, l.FileHash, c.path)
 	}
 }
@@ -427,6 +435,12 @@ func (v *verifier) verifyKnown(ctx context.Context) error {
 			v.addFinding(path, "added: the database has no record of this file")
 		}
 	}
+	for path, span := range v.spans {
+		hidden := v.known[path] == nil && v.known[span.digest] != nil && len(v.report.Repairs) == 0
+		if hidden && !seen[path] && !span.oldest.Before(v.Now.Add(-Retention)) {
+			v.addFinding(path, "deleted: the database has no record of this file or its events")
+		}
+	}
 	for path, f := range v.known {
 		if !f.Written || seen[path] || !v.within(f.Start, f.End) {
 			continue
@@ -463,7 +477,7 @@ const otherEvents = "the database no longer holds the events of this file as the
 
 // verifyContents checks that the searchable events are those in the file.
 func (v *verifier) verifyContents(ctx context.Context, f *File) error {
-	if f.Oldest.Before(v.Now.Add(-Retention)) {
+	if v.spanOf(f).oldest.Before(v.Now.Add(-Retention)) {
 		return nil // its segments are being pruned
 	}
 	same, _, err := compareLog(ctx, v.Store, *f)

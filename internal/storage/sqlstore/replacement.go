@@ -40,9 +40,9 @@ func readReplacement(ctx context.Context, from source) (r Replacement, err error
 
 // ReplacementTx is the transaction of a replacement. The contexts of its methods have no effect.
 type ReplacementTx struct {
+	SettingsTx
 	Last     Replacement
 	Rotation Rotation
-	t        transaction
 }
 
 // ReplaceSecrets runs replace, and stores the replacement and the event in the same transaction. It may run replace several times.
@@ -57,7 +57,7 @@ func (db *DB) ReplaceSecrets(ctx context.Context, event *audit.Event, replace fu
 		if err := t.requireSchema(db.dialect.Revocations); err != nil {
 			return err
 		}
-		tx := ReplacementTx{t: t}
+		tx := ReplacementTx{SettingsTx: SettingsTx{t}}
 		tx.Last, err = readReplacement(ctx, t)
 		if err != nil {
 			return err
@@ -75,16 +75,6 @@ func (db *DB) ReplaceSecrets(ctx context.Context, event *audit.Event, replace fu
 		}
 		return t.putSetting(ReplacementSetting, text)
 	})
-}
-
-// Setting is like DB.Setting.
-func (tx ReplacementTx) Setting(ctx context.Context, name string) ([]byte, error) {
-	return tx.t.db.readSetting(ctx, tx.t, name)
-}
-
-// PutSetting is like DB.PutSetting.
-func (tx ReplacementTx) PutSetting(_ context.Context, name string, value []byte) error {
-	return tx.t.putSetting(name, value)
 }
 
 // RemoveSetting removes a setting, which may be absent.

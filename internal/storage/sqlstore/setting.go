@@ -89,6 +89,19 @@ func (t transaction) storeSetting(name string, value []byte) error {
 	return settingTable.put(t, &setting{name, value})
 }
 
+// SettingsTx has the settings within a transaction.
+type SettingsTx struct{ t transaction }
+
+// Setting is like DB.Setting.
+func (tx SettingsTx) Setting(ctx context.Context, name string) ([]byte, error) {
+	return tx.t.db.readSetting(ctx, tx.t, name)
+}
+
+// PutSetting is like DB.PutSetting.
+func (tx SettingsTx) PutSetting(_ context.Context, name string, value []byte) error {
+	return tx.t.putSetting(name, value)
+}
+
 // ReplaceSetting stores the value of a setting if it still has the value old. Otherwise it returns fault.ErrConflict. The setting must not
 // be a sealed one.
 func (db *DB) ReplaceSetting(ctx context.Context, name string, old, value []byte) error {

@@ -1,0 +1,191 @@
+package cloudtrail
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"keyward/internal/base/fault"
+)
+
+// The boundary is the time before which the database may lack events although Retention has not
+// passed, because of Limits.Days or a restore. Everything that notices missing events compares them
+// with the boundary and never with the limits, which can be raised again.
+//
+// The boundary is signed before anything is pruned, and only moves forwards. It is separate from
+// Early, because log files stay.
+
+// boundarySetting has the boundary as a signedSetting.
+const boundarySetting = "trail expired before"
+
+// boundaryStep is how far the boundary moves at once. It follows the events instead of the clock,
+// so that a few days with a wrong date do not move it into the future.
+const boundaryStep = time.Hour
+
+// readBoundary returns zero if there is none.
+func readBoundary(ctx context.Context, settings Settings, keys []PublicKey) (time.Time, error) {
+	text, err := settings.Setting(ctx, boundarySetting)
+	if errors.Is(err, fault.ErrNotFound) {
+		return time.Time{}, nil
+	}
+	if err != nil {
+		return time.Time{}, err
+	}
+
+	var boundary time.Time
+	key, err := verifySetting(keys, boundarySetting, text, &boundary)
+	if err != nil || key.Retired && boundary.After(key.To) {
+		return time.Time{}, errBadSignature
+	}
+	return boundary, nil
+}
+
+// boundary treats a forged or corrupted setting as absent. Verify reports it.
+func (s *Service) boundary(ctx context.Context, settings Settings) (time.Time, error) {
+	keys, err := ProvenKeys(ctx, settings, s.config.Sealer)
+	if err != nil {
+		return time.Time{}, err
+	}
+
+	boundary, err := readBoundary(ctx, settings, keys)
+	if errors.Is(err, errBadSignature) {
+		err = nil
+	}
+	return boundary, fault.UnlessNoProof(err)
+}
+
+// claimedBoundary does not verify the signature. It is for callers that only become more cautious.
+func (s *Service) claimedBoundary(ctx context.Context) (boundary time.Time, err error) {
+	text, err := s.config.Store.Setting(ctx, boundarySetting)
+	if errors.Is(err, fault.ErrNotFound) {
+		return boundary, nil
+	}
+
+	_, _ = decodeSetting(text, &boundary) // Verify reports it
+	return boundary, err
+}
+
+func (s *Service) raiseBoundary(ctx context.Context, tx WritableSettings, to time.Time) error {
+	current, err := s.boundary(ctx, tx)
+	if err != nil || !to.After(current) {
+		return err
+	}
+	return s.putSigned(ctx, tx, boundarySetting, to.UTC())
+}
+
+// NoteMissing records that a restored database lacks the events before a time.
+func (s *Service) NoteMissing(ctx context.Context, before time.Time) error {
+	if _, err := s.openSigner(ctx, math.MaxInt64); err != nil { // creates the first key
+		return err
+	}
+
+	return s.config.Store.ChangeSettings(ctx, nil, func(tx WritableSettings) error {
+		return s.raiseBoundary(ctx, tx, before)
+	})
+}
+
+// cutoff returns the time before which events are too old.
+func (l Limits) cutoff(now time.Time) time.Time { return now.Add(-l.Period()).Truncate(boundaryStep) }
+
+// pruneEarly is prune for Limits.Days. It either deletes segments or moves the boundary.
+func (s *Service) pruneEarly(ctx context.Context) (more bool, err error) {
+	limits, err := s.limitsForPruning(ctx)
+	if err != nil || limits.Period() >= Retention {
+		return false, err
+	}
+	if allowed, err := s.mayPruneEarly(ctx, limits); !allowed {
+		return false, err
+	}
+
+	archived := func(before time.Time, limit int) ([]*Segment, error) {
+		return s.config.Store.Archived(ctx, before, s.config.Dir == "", limit)
+	}
+	oldest, err := archived(limits.cutoff(s.config.Now()), 1)
+	if err != nil || len(oldest) == 0 {
+		return false, err
+	}
+	cutoff := limits.cutoff(s.config.Horizon(ctx))
+	if !oldest[0].Last.Before(cutoff) {
+		return false, nil
+	}
+
+	boundary, err := s.boundary(ctx, s.config.Store)
+	if err != nil {
+		return false, err
+	}
+	more, err = s.pruneSome(ctx, func() ([]*Segment, error) {
+		return archived(earlier(boundary, cutoff), pruneAtOnce)
+	})
+	if more || err != nil || !boundary.Before(cutoff) {
+		return more, err
+	}
+
+	next := later(boundary, oldest[0].Last).Truncate(boundaryStep).Add(boundaryStep)
+	return true, s.config.Store.ChangeSettings(ctx, nil, func(tx WritableSettings) error {
+		if current, err := s.readLimits(ctx, tx); err != nil || !current.Changed.Equal(limits.Changed) {
+			return err // an operator may just have raised the limit
+		}
+		return s.raiseBoundary(ctx, tx, next)
+	})
+}
+
+func earlier(a, b time.Time) time.Time {
+	if a.Before(b) {
+		return a
+	}
+	return b
+}
+
+// verifiedLimits saves verifying the same setting in every round.
+type verifiedLimits struct {
+	text []byte
+	Limits
+}
+
+// limitsForPruning returns zero in place of untrusted limits, which the doctor reports.
+func (s *Service) limitsForPruning(ctx context.Context) (Limits, error) {
+	text, err := s.config.Store.Setting(ctx, LimitsSetting)
+	if errors.Is(err, fault.ErrNotFound) {
+		return Limits{}, nil
+	}
+
+	last := s.verified.Load()
+	if err != nil || last == nil || !bytes.Equal(last.text, text) {
+		limits, err := s.Limits(ctx)
+		if errors.Is(err, ErrUntrustedLimits) {
+			return Limits{}, nil
+		}
+		if err != nil {
+			return Limits{}, fmt.Errorf("cloudtrail: reading the retention limits: %w", err)
+		}
+
+		last = &verifiedLimits{text, limits}
+		s.verified.Store(last)
+	}
+
+	s.witness.note(last.Changed)
+	return last.Limits, nil
+}
+
+// mayPruneEarly reports whether this process has written the files of the old events, or no process
+// is going to.
+func (s *Service) mayPruneEarly(ctx context.Context, limits Limits) (bool, error) {
+	if s.config.Dir != "" {
+		s.delivering.Lock()
+		defer s.delivering.Unlock()
+
+		return !s.config.Shared || s.config.Now().Sub(s.compared) < 2*copyEvery, nil
+	}
+
+	if limits.Unfiled.IsZero() {
+		return false, nil
+	}
+	extent, err := s.config.Store.Extent(ctx)
+	return err == nil && limits.AcceptsLoss(extent), err
+}
+
+// AcceptsLoss reports whether events expire that are in no log file.
+func (l Limits) AcceptsLoss(e Extent) bool { return e.LastFile.Before(l.Unfiled) }
