@@ -41,8 +41,9 @@ type Request struct {
 	Passphrase     secret.Bytes // replaces PassphraseFile
 	// Check restores the finished file as a test, before it gets its name.
 	Check bool
-	// EventsSince leaves out older events, unless it is zero.
+	// EventsSince leaves out older events. If it is zero, the installation's size limit decides.
 	EventsSince time.Time
+	AllEvents   bool // ignores that limit, as Close does
 	// Export is set if To is only a temporary place.
 	Export *Export
 	// Release is stored in the backup, for example "keyward 0.1.0".
@@ -143,6 +144,7 @@ func Write(ctx context.Context, r Request) (_ Written, err error) {
 	workDir := scratchDir // a continuous backup must neither wait for a full one nor block it
 	if !w.continuous() {
 		workDir = w.origin.workDir
+		w.limitEvents(ctx, seals.Key())
 		w.record.EventsSince = w.EventsSince.UTC()
 		w.warnOfChangedPassphrase(ctx, seals)
 	}

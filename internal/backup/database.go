@@ -16,6 +16,8 @@ import (
 type database interface {
 	// Size returns about how many bytes a copy has.
 	Size(ctx context.Context, eventsSince time.Time) (int64, error)
+	// Fitting is like salvage.Fitting.
+	Fitting(ctx context.Context, size int64) (since time.Time, err error)
 	// Copy writes a consistent copy to a new file, without older and damaged events, and without the
 	// contents of the omitted cluster backups.
 	Copy(ctx context.Context, to string, eventsSince time.Time, omitted ...string) (salvage.Damage, error)
@@ -31,6 +33,10 @@ type sqliteDatabase struct{ installation.Dir }
 func (s sqliteDatabase) Size(ctx context.Context, eventsSince time.Time) (int64, error) {
 	whole := s.FileSize(installation.SQLiteFile) + s.FileSize(installation.SQLiteFile+"-wal")
 	return sqlite.Size(ctx, s.Path(installation.SQLiteFile), whole, eventsSince)
+}
+
+func (s sqliteDatabase) Fitting(ctx context.Context, size int64) (time.Time, error) {
+	return sqlite.Fitting(ctx, s.Path(installation.SQLiteFile), size)
 }
 
 func (s sqliteDatabase) Copy(ctx context.Context, to string, eventsSince time.Time, omitted ...string) (salvage.Damage, error) {

@@ -27,7 +27,7 @@ type File struct {
 
 	id             string // record.ID
 	lineage        lineage
-	eventsSince    time.Time     // record.EventsSince
+	eventsSince    time.Time     // record.EventsSince, if --event-days has set it
 	clusterBackups []string      // record.ClusterBackups
 	root           *rootkey.Ring // opens the file
 	// undecryptable is set if the content of an unreadable file is at fault, and not the access to it.

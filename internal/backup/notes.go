@@ -116,8 +116,8 @@ func (r Restored) hsmNotes(data string) (notes []Note) {
 // eventNotes says which audit events a continuous backup has been given, or a full one lacks.
 func eventNotes(history *History, since time.Time) (notes []Note) {
 	if !since.IsZero() {
-		notes = append(notes, notef("This backup was made with --event-days. It lacks the audit events "+
-			"before %s, which an older backup may contain.", since.UTC().Format(minuteLayout)))
+		notes = append(notes, notef("This backup lacks the audit events before %s, because of its size limit "+
+			"or --event-days. Look for them in the original's log files or in an older backup.", since.UTC().Format(minuteLayout)))
 	}
 
 	if history != nil {

@@ -38,6 +38,7 @@ type record struct {
 	Omitted  []Omission `json:"omitted,omitempty"`
 	// EventsSince is Request.EventsSince of a full backup.
 	EventsSince time.Time `json:"eventsSince,omitzero"`
+	Limited     bool      `json:"limited,omitempty"` // the installation's size limit has set it
 	// Lineage is nil up to 0.7.0. It can then be read from the database.
 	Lineage *lineage `json:"lineage,omitempty"`
 	// ClusterBackups are the IDs of the cluster backups that a full backup can lend.

@@ -330,7 +330,9 @@ func (s *scanner) describe(ctx context.Context, f *File, root *rootkey.Ring, rec
 	f.afterRestore = f.Series != seriesID(root, nil)
 	f.root = root
 	f.clusterBackups = rec.ClusterBackups
-	f.eventsSince = rec.EventsSince
+	if !rec.Limited {
+		f.eventsSince = rec.EventsSince
+	}
 	return nil
 }
 

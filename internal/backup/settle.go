@@ -122,6 +122,9 @@ func (t target) settle(ctx context.Context, i *installation.Installation, from *
 	if err != nil {
 		return made, err
 	}
+	if err := t.noteMissingEvents(ctx, i, from); err != nil {
+		made.Warnings = append(made.Warnings, err)
+	}
 	mark, err := os.ReadFile(t.dir.Path(installation.RestoringFile))
 	if err != nil {
 		return made, err

@@ -26,15 +26,26 @@ var ErrOtherRelease = errors.New("another version of keyward uses the database")
 // Copy writes a consistent copy to a new SQLite file. It leaves out damaged events, those before since, and the
 // contents of the omitted cluster backups.
 func (s Source) Copy(ctx context.Context, to string, since time.Time, omitted ...string) (salvage.Damage, error) {
+	return salvage.CopyRecent(ctx, since, func(quick bool) (salvage.Damage, error) {
+		return s.copySince(ctx, to, since, omitted, quick)
+	})
+}
+
+func (s Source) copySince(
+	ctx context.Context, to string, since time.Time, omitted []string, quick bool,
+) (salvage.Damage, error) {
 	var survey salvage.Survey
 	err := s.copy(ctx, to, &survey.Damage, func(tx *sql.Tx, copied *sql.DB, t sqlite.Table) error {
-		survey.Database = surveyed{tx, s.Nodes}
+		survey.Database = surveyed{tx, s.Nodes, quick}
 		if salvage.Skipped(t.Name, since) {
 			return nil
 		}
 		kept, err := salvage.Kept(ctx, copied, t.Name, since)
 		if err != nil {
 			return err
+		}
+		if quick && t.Name == salvage.Terms {
+			kept += salvage.EachTerm(t.Name)
 		}
 		condition, args := where(t), []any(nil)
 		switch {
@@ -119,6 +130,18 @@ func (s Source) Size(ctx context.Context, since time.Time) (size int64, err erro
 		return err
 	})
 	return size, err
+}
+
+// Fitting is salvage.Fitting for this database.
+func (s Source) Fitting(ctx context.Context, size int64) (since time.Time, err error) {
+	err = s.read(ctx, func(tx *sql.Tx) error {
+		if _, err := tx.ExecContext(ctx, onlyIndexes); err != nil {
+			return err
+		}
+		since, err = salvage.Fitting(ctx, tx, size)
+		return err
+	})
+	return since, err
 }
 
 // HasCredentials reports whether the database has an access key, or temporary credentials, with this ID.

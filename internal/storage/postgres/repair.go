@@ -23,7 +23,7 @@ func (s Source) RepairEvents(ctx context.Context, record func(salvage.Damage) ([
 		})
 		if err == nil {
 			err = s.read(ctx, func(tx *sql.Tx) error {
-				survey.Database = surveyed{tx, s.Nodes}
+				survey.Database = surveyed{tx: tx, nodes: s.Nodes}
 				intact, err := survey.Intact(ctx, table, "true")
 				if survey.Unreadable {
 					survey.Missing = append(survey.Missing, fmt.Sprintf("all but %d rows of %s", len(intact), table))
@@ -100,7 +100,7 @@ func (s Source) remove(ctx context.Context, found map[string]salvage.Survey, tab
 
 // rewrite gives a table new files with its intact rows. DELETE would have to read the damaged pages.
 func (s Source) rewrite(ctx context.Context, tx *sql.Tx, table string, confirmed salvage.Survey) error {
-	now := salvage.Survey{Database: surveyed{tx, s.Nodes}, MaxSkip: pageRows}
+	now := salvage.Survey{Database: surveyed{tx: tx, nodes: s.Nodes}, MaxSkip: pageRows}
 	intact, err := now.Intact(ctx, table, "true")
 	if err != nil {
 		return err
@@ -120,6 +120,7 @@ func (s Source) rewrite(ctx context.Context, tx *sql.Tx, table string, confirmed
 type surveyed struct {
 	tx    *sql.Tx
 	nodes bool
+	quick bool // see salvage.CopyRecent
 }
 
 const (
@@ -128,10 +129,17 @@ const (
 	atPositions = ` WHERE ctid = ANY (ARRAY(SELECT format('(%s,%s)', p / 512, p % 512)::tid FROM unnest($1::bigint[]) p))`
 	// noIndexes keeps queries away from indexes, which may be damaged. The penalty for forbidden plans would turn on the compiler.
 	noIndexes = `SET LOCAL enable_indexscan = off; SET LOCAL enable_indexonlyscan = off; SET LOCAL enable_bitmapscan = off; SET LOCAL jit = off; `
+	// onlyIndexes undoes that, and keeps queries from reading a whole table even if its statistics are out of date.
+	onlyIndexes = `SET LOCAL enable_indexscan = on; SET LOCAL enable_indexonlyscan = on; SET LOCAL enable_bitmapscan = on;
+		SET LOCAL enable_seqscan = off; SET LOCAL jit = off`
 )
 
 // Sound reads all pages of the table, but not its indexes. So do later queries of the whole table.
 func (s surveyed) Sound(ctx context.Context, table string) (bool, error) {
+	if s.quick && salvage.GrowsWithEvents(table) {
+		_, err := s.tx.ExecContext(ctx, onlyIndexes)
+		return err == nil, err
+	}
 	_, err := s.tx.ExecContext(ctx, noIndexes+`SET LOCAL enable_seqscan = on; SAVEPOINT survey; SELECT count(*) FROM `+table)
 	return err == nil, err
 }
@@ -148,13 +156,17 @@ func (s surveyed) End(ctx context.Context, table string) (end int64, err error) 
 // Between implements salvage.Database.
 func (s surveyed) Between(ctx context.Context, table, condition string, first, last int64) (*sql.Rows, error) {
 	tid := func(p int64) string { return fmt.Sprintf(`'(%d,%d)'::tid`, min(p/pageRows, 1<<32-2), p%pageRows) }
+	positions := `ctid BETWEEN ` + tid(first) + ` AND ` + tid(last)
+	if s.quick && salvage.GrowsWithEvents(table) { // the range has all rows
+		positions = "true"
+	}
 	return s.tx.QueryContext(ctx, fmt.Sprintf(`SELECT ((ctid::text::point)[0] * %d + (ctid::text::point)[1])::bigint, * FROM %s
-		WHERE ctid BETWEEN %s AND %s AND %s`, pageRows, table, tid(first), tid(last), condition))
+		WHERE %s AND %s`, pageRows, table, positions, condition))
 }
 
 // Tolerate accepts internal errors, among them damaged data, and errors of the server's files.
 func (s surveyed) Tolerate(ctx context.Context, err error) error {
-	if !slices.Contains([]string{"XX000", "XX001", "XX002", "58030", "58P01"}, sqlState(err)) {
+	if s.quick || !slices.Contains([]string{"XX000", "XX001", "XX002", "58030", "58P01"}, sqlState(err)) {
 		return err
 	}
 	_, err = s.tx.ExecContext(ctx, `ROLLBACK TO survey`)

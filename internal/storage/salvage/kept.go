@@ -33,7 +33,7 @@ func Kept(ctx context.Context, copied Queryer, table string, since time.Time) (c
 		err = copied.QueryRowContext(ctx, `SELECT coalesce(group_concat(seq), -1) FROM main.trail_file WHERE newest_ms >= ? OR written = 0`,
 			since.UnixMilli()).Scan(&files)
 		return fmt.Sprintf(`(last_ms >= %d OR file IN (%s))`, since.UnixMilli(), files), err
-	case table == "trail_term":
+	case table == Terms:
 		var oldest int64
 		err = copied.QueryRowContext(ctx, `SELECT coalesce(min(last_ms), 1 << 62) FROM main.trail_segment`).Scan(&oldest)
 		return fmt.Sprint(`last_ms >= `, oldest), err
@@ -50,9 +50,6 @@ const Large = `('trail_segment', 'trail_term', 'kms_key_use', 'trail_minute')`
 
 // Size returns about how many bytes the events since a time need in a copy. all is the size of the Large tables.
 func Size(ctx context.Context, db Queryer, since time.Time, all int64) int64 {
-	if since.IsZero() {
-		return all
-	}
 	var kept int64 // a segment's terms, counts and entries in indexes are no larger than its data and a kilobyte
 	err := db.QueryRowContext(ctx, fmt.Sprint(`SELECT CAST(coalesce(sum(2 * length(data) + 1024), 0) AS BIGINT) FROM trail_segment WHERE last_ms >= `,
 		since.UnixMilli())).Scan(&kept)

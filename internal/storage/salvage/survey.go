@@ -22,7 +22,7 @@ var (
 	// Originals are Batches, Files and Segments.
 	Originals = []string{Batches, Files, Segments}
 	// Derived are the tables that the trail computes from its segments.
-	Derived = []string{"kms_key_use", "trail_minute", "trail_term"}
+	Derived = []string{"kms_key_use", "trail_minute", Terms}
 )
 
 // Database reads one state of a database. A position is a number by which it finds a row without an index.

@@ -20,10 +20,16 @@ import (
 // Copy writes a consistent copy of the database at from, which another process may use, to a new file. It leaves out damaged events,
 // those before since, and the contents of the omitted cluster backups.
 func Copy(ctx context.Context, from, to string, since time.Time, omitted ...string) (salvage.Damage, error) {
+	return salvage.CopyRecent(ctx, since, func(quick bool) (salvage.Damage, error) {
+		c := copier{since: since, omitted: omitted, quick: quick}
+		return c.copy(ctx, from, to)
+	})
+}
+
+func (c *copier) copy(ctx context.Context, from, to string) (salvage.Damage, error) {
 	if err := durable.WriteFile(to, nil); err != nil { // SQLite would create a file that others can read
 		return salvage.Damage{}, err
 	}
-	c := copier{since: since, omitted: omitted}
 	err := using(to, unsynced+"&_pragma=temp_store(memory)", func(db *sql.DB) (err error) {
 		c.conn, err = db.Conn(ctx)
 		if err != nil {
@@ -40,7 +46,7 @@ func Copy(ctx context.Context, from, to string, since time.Time, omitted ...stri
 		}
 		defer func() { err = errors.Join(err, state.Err(), state.Close()) }()
 		state.Next()
-		c.survey.Database = origin{c.conn}
+		c.survey.Database = origin{c.conn, c.quick}
 		return c.copyAll(ctx)
 	})
 	return c.survey.Damage, err
@@ -51,6 +57,7 @@ type copier struct {
 	conn    *sql.Conn
 	since   time.Time
 	omitted []string
+	quick   bool // see salvage.CopyRecent
 	survey  salvage.Survey
 }
 
@@ -97,6 +104,9 @@ func (c *copier) copyTable(ctx context.Context, table, columns string) error {
 	if err != nil {
 		return err
 	}
+	if c.quick && table == salvage.Terms {
+		kept += salvage.EachTerm("origin." + table)
+	}
 	into := fmt.Sprintf(`INTO main.%s (%s) SELECT %[2]s FROM origin.%[1]s NOT INDEXED WHERE `, table, columns)
 	if slices.Contains(salvage.Originals, table) {
 		return c.copyIntact(ctx, table, into, kept)
@@ -108,7 +118,7 @@ func (c *copier) copyTable(ctx context.Context, table, columns string) error {
 		return c.execute(ctx, []string{`INSERT OR IGNORE ` + into + kept})
 	}
 	// A scan misses rows without an error if a page counts too few or is stale. Only the origin's indexes show that.
-	sound, err := origin{c.conn}.Sound(ctx, table)
+	sound, err := origin{conn: c.conn}.Sound(ctx, table)
 	if err != nil && primaryCode(err) != lib.SQLITE_CORRUPT {
 		return err
 	}
@@ -146,7 +156,7 @@ func (c *copier) copyIntact(ctx context.Context, table, into, kept string) error
 // Size returns about how many bytes Copy writes. whole is the size of the database's files.
 func Size(ctx context.Context, path string, whole int64, since time.Time) (size int64, err error) {
 	if since.IsZero() {
-		return whole, nil
+		return whole - freeBytes(ctx, path), nil
 	}
 	err = Read(path, func(db *sql.DB) error {
 		err := db.QueryRowContext(ctx, `SELECT sum(s.pgsize) FROM sqlite_schema t CROSS JOIN dbstat('main', true) s
@@ -157,4 +167,22 @@ func Size(ctx context.Context, path string, whole int64, since time.Time) (size 
 		return err
 	})
 	return size, err
+}
+
+// freeBytes returns the size of the pages that pruning has freed, or 0 after an error.
+func freeBytes(ctx context.Context, path string) (free int64) {
+	_ = Read(path, func(db *sql.DB) error { // the copy reports the error
+		const query = `SELECT freelist_count * page_size FROM pragma_freelist_count, pragma_page_size`
+		return db.QueryRowContext(ctx, query).Scan(&free)
+	})
+	return free
+}
+
+// Fitting is salvage.Fitting for the database at path.
+func Fitting(ctx context.Context, path string, size int64) (since time.Time, err error) {
+	err = Read(path, func(db *sql.DB) (err error) {
+		since, err = salvage.Fitting(ctx, db, size)
+		return err
+	})
+	return since, err
 }

@@ -52,10 +52,16 @@ func RepairEvents(ctx context.Context, path, work string, record func(salvage.Da
 }
 
 // origin implements salvage.Database for the attached database of that name. A position is a row's seq.
-type origin struct{ conn *sql.Conn }
+type origin struct {
+	conn  *sql.Conn
+	quick bool // see salvage.CopyRecent
+}
 
 // Sound also compares the table with its indexes.
 func (o origin) Sound(ctx context.Context, table string) (bool, error) {
+	if o.quick && salvage.GrowsWithEvents(table) {
+		return true, nil
+	}
 	var found string
 	err := o.conn.QueryRowContext(ctx, `PRAGMA origin.integrity_check(`+table+`)`).Scan(&found)
 	return found == "ok", err
@@ -68,6 +74,9 @@ func (o origin) End(ctx context.Context, table string) (end int64, err error) {
 
 // Between looks a single row up. In a range, SQLite also reads the row after the last, which may be on a damaged page.
 func (o origin) Between(ctx context.Context, table, condition string, first, last int64) (*sql.Rows, error) {
+	if o.quick && salvage.GrowsWithEvents(table) { // the range has all rows
+		return o.conn.QueryContext(ctx, `SELECT seq, * FROM origin.`+table+` WHERE `+condition)
+	}
 	positions := `seq BETWEEN ?1 AND ?2`
 	if first == last {
 		positions = `seq = ?2`
@@ -76,8 +85,8 @@ func (o origin) Between(ctx context.Context, table, condition string, first, las
 }
 
 // Tolerate implements salvage.Database.
-func (origin) Tolerate(_ context.Context, err error) error {
-	if slices.Contains([]int{lib.SQLITE_CORRUPT, lib.SQLITE_IOERR, lib.SQLITE_TOOBIG}, primaryCode(err)) {
+func (o origin) Tolerate(_ context.Context, err error) error {
+	if !o.quick && slices.Contains([]int{lib.SQLITE_CORRUPT, lib.SQLITE_IOERR, lib.SQLITE_TOOBIG}, primaryCode(err)) {
 		return nil
 	}
 	return err
