@@ -36,7 +36,7 @@ func Diagnose(f Facts) Report {
 	r.Account = f.Scope.Account
 	r.Region = f.Scope.Region
 	r.OtherRegions = f.OtherRegions
-	r.Unchecked = f.Skipped
+	r.Unchecked = append(f.unseenHistory(), f.Skipped...)
 	r.Overloaded = len(f.Overloads) > 0
 	r.Status = r.OverallStatus()
 	return r

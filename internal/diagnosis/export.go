@@ -12,7 +12,7 @@ const ExportReportInterval = 20 * time.Second
 // warning for all accounts.
 func checkExport(p Process) Check {
 	check := atRisk(CheckExport,
-		"The audit log export is paused for lack of disk space. Events wait in the database for up to 90 days.",
+		"The audit log export is paused for lack of disk space. Events wait in the database until they expire.",
 		Step{Purpose: "The exporter reports: " + p.ExportPaused + ". Enlarge that disk, or delete rotated files " +
 			"that your SIEM has received. The export then resumes."})
 	check.Node = p.Node

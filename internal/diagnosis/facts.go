@@ -36,6 +36,8 @@ type Facts struct {
 	// OtherRegions and Skipped become Report.OtherRegions and Report.Unchecked.
 	OtherRegions []FailingRegion
 	Skipped      []Unknown
+	// HistorySince is when the events begin, if the retention or a restore has shortened them.
+	HistorySince time.Time
 	// Overloads has an entry for each overloaded keyward server.
 	Overloads []traffic.Overload
 	// Records is empty with AWS.

@@ -323,7 +323,8 @@ func checkLogin(p Process) Check {
 
 // FullDisk returns the check of a process with LowSpace. It names callers only in its repair, because the text also becomes a warning.
 func FullDisk(p Process) Check {
-	repair := Step{Purpose: strings.TrimSpace("Free up disk space, or remove old audit events with keyward admin trail remove. " + p.Callers)}
+	repair := Step{Purpose: strings.TrimSpace("Free up disk space, or remove old audit events with keyward admin trail remove. " +
+		"Then limit their growth with keyward admin trail retention. " + p.Callers)}
 	return Check{Name: CheckDisk, Node: p.Node, State: StateAtRisk, Text: p.LowSpace, Repair: []Step{repair}}
 }
 

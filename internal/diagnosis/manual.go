@@ -133,6 +133,7 @@ var CheckManuals = map[string]string{
 	CheckRecords:     "docs/troubleshooting/corruption.md#corrupted-database-records",
 	CheckProofs:      troubleshooting + "corruption.md#repair-a-corrupted-record",
 	CheckExport:      troubleshooting + "alerts.md#auditexportpaused",
+	CheckRetention:   "docs/operations/sizing.md#limit-the-audit-log",
 	CheckChanges:     "docs/high-availability/database-failover.md#lost-changes",
 	CheckOverload:    "docs/operations/sizing.md",
 	CheckEnding:      troubleshooting + "doctor.md#certificate-and-credential-expiry",

@@ -58,7 +58,13 @@ func missingKeys(c *chain) (all []found) {
 			name = k.ARN
 		}
 
-		purpose := "Bring the key back, unless it was deleted on purpose long ago. " + outlookAfterRestore
+		when, seen := "long ago", ""
+		if !c.HistorySince.IsZero() {
+			when = "before " + historyStart(c.HistorySince)
+			seen = " since " + historyStart(c.HistorySince) + ", when it begins"
+		}
+
+		purpose := "Bring the key back, unless it was deleted on purpose " + when + ". " + outlookAfterRestore
 		steps := []Step{returnStep(purpose, name, k.Files.Value, ""), enableStep(k.ARN)}
 
 		all = append(all, found{
@@ -66,7 +72,7 @@ func missingKeys(c *chain) (all []found) {
 				"but no longer exists in any account or Region.", id),
 			evidence: []Evidence{
 				(&streak{Event: *call}).evidence(),
-				{Source: "cloudtrail:LookupEvents", Text: "The audit log shows no deletion."},
+				{Source: "cloudtrail:LookupEvents", Text: "The audit log shows no deletion" + seen + "."},
 			},
 			needs: needs{steps: append(steps, k.aliasSteps()...)},
 		})

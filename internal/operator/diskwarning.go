@@ -34,8 +34,12 @@ func (s *DoctorService) diskWarnings(ctx context.Context) (all []string, err err
 		if f.OfNode {
 			outcome = "the HSMs on this disk will fail, and no more audit events or audit log files can be written to it"
 		}
-		all = append(all, fmt.Sprintf("The disk with %s is filling by %.1f MB a day and will be full on %s. Then %s. "+
-			"Free some space, enlarge the disk, or let keyward remove old audit log files with --trail-days", f.Folder, f.Daily/1e6, f.Full.UTC().Format(time.DateOnly), outcome))
+		warning := fmt.Sprintf("The disk with %s is filling by %.1f MB a day and will be full on %s. Then %s. "+
+			"Free some space, enlarge the disk, or let keyward remove old audit log files with --trail-days", f.Folder, f.Daily/1e6, f.Full.UTC().Format(time.DateOnly), outcome)
+		if command := s.retentionFacts(ctx).StopGrowth(); command != "" && !f.OfNode {
+			warning += ". To stop the database from growing: " + command
+		}
+		all = append(all, warning)
 	}
 	return all, err
 }

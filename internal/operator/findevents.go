@@ -35,6 +35,8 @@ type FindEventsOutput struct {
 	NextToken *string   // nil on the last page
 	// ReachedTime is set if the search stopped before the page was full. It has searched all later events, and NextToken continues it.
 	ReachedTime *time.Time
+
+	CompleteSince *time.Time // earlier events may be missing; nil if it is unknown
 }
 
 func (s *TrailService) findEvents(ctx context.Context, c *operation.Call, in *FindEventsInput) (*FindEventsOutput, error) {
@@ -66,6 +68,7 @@ func (s *TrailService) findEvents(ctx context.Context, c *operation.Call, in *Fi
 		return nil, err
 	}
 	out := &FindEventsOutput{Events: page.Events, NextToken: operation.Optional(page.Token), ReachedTime: optionalTime(page.Reached)}
+	out.CompleteSince = completeSince(ctx, s.Trail)
 	out.KeyNames, err = s.keyNames(ctx, c, page.Events)
 	return out, err
 }

@@ -28,6 +28,8 @@ type GetHistoryOutput struct {
 	Events    []types.Event
 	KeyNames  []KeyName // of the events' keys, as far as the caller may read them; only if the input has no Resources
 	NextToken *string   // nil on the last page
+
+	CompleteSince *time.Time // earlier events may be missing; nil if it is unknown
 }
 
 // KeyName is the present name of a KMS key.
@@ -58,6 +60,7 @@ func (s *TrailService) getHistory(ctx context.Context, c *operation.Call, in *Ge
 		return nil, err
 	}
 	out := &GetHistoryOutput{Events: append([]types.Event{}, all...), NextToken: operation.Optional(token)}
+	out.CompleteSince = completeSince(ctx, s.Trail)
 	if len(in.Resources) == 0 {
 		out.KeyNames, err = s.keyNames(ctx, c, all)
 	}

@@ -132,9 +132,12 @@ func (s *keySearch) inDatabase(ctx context.Context, scope arn.Scope, name string
 	}
 	s.Query.BackingKeyID = s.past.backingKeyID
 	if s.past.deleted.IsZero() {
-		s.note("No KMS key has the ID %s, and no deletion event was recorded for it in %s of account %s in the last 90 "+
-			"days. Check the ID.",
-			s.Query.KmsKeyID, scope.Region, scope.Account)
+		period := "in what remains of the audit log"
+		if since := completeSince(ctx, s.Trail); since != nil {
+			period = "since " + minute(*since)
+		}
+		s.note("No KMS key has the ID %s, and no deletion event was recorded for it in %s of account %s %s. Check the ID.",
+			s.Query.KmsKeyID, scope.Region, scope.Account, period)
 	} else {
 		s.note("KMS key %s was deleted on %s.", scope.Key(s.Query.KmsKeyID), minute(s.past.deleted))
 	}
@@ -213,7 +216,7 @@ func externalPlace(externalKeyID string) KeyPlace {
 	}
 }
 
-// keyPast is what the events of 90 days say about a deleted KMS key.
+// keyPast is what the audit log says about a deleted KMS key.
 type keyPast struct {
 	deleted       time.Time // zero without an event
 	backingKeyID  string    // of a key in a cluster

@@ -231,6 +231,12 @@ type Trail interface {
 	History(ctx context.Context, h cloudtrail.History) (all []types.Event, token string, err error)
 	// CompleteSince returns the time since which History and the counts of uses have all events.
 	CompleteSince(ctx context.Context) (time.Time, error)
+	// Limits and ChangeLimits read and change the retention. The next three describe its effect.
+	Limits(ctx context.Context) (cloudtrail.Limits, error)
+	ChangeLimits(ctx context.Context, event *audit.Event, change func(*cloudtrail.Limits)) error
+	Extent(ctx context.Context) (_ cloudtrail.Extent, writesFiles bool, _ error)
+	DailyVolume(ctx context.Context) (cloudtrail.Volume, error)
+	FileDays() (days int, known bool)
 	// Find returns the events that have several properties.
 	Find(ctx context.Context, f cloudtrail.Filter) (cloudtrail.Found, error)
 	// Minutes returns the cryptographic calls by minute, and until when the counts may be too low.
@@ -302,6 +308,8 @@ func (g *Groups) table() []operation.Row {
 		inAccount(operation.Read("CheckIssuer", g.People.checkIssuer, "ProviderId").WithResources(g.People.onIssuer)),
 		operation.Write("DeliverTrail", g.Trail.deliverTrail),
 		operation.Read("ReadTrail", g.Trail.readTrail, "Position", "Since", "WaitSeconds", "Paused"),
+		operation.Read("GetTrailRetention", g.Installation.getTrailRetention),
+		operation.Write("PutTrailRetention", g.Installation.putTrailRetention, "Days", "BackupBytes", "WithoutLogFiles"),
 		whileClosed(operation.Write("BeginBackup", g.Installation.beginBackup, "Close", "FileId", "DamagedKeys")),
 		whileClosed(operation.Write("BackUpClusters", g.Installation.backUpClusters, "Checkpoints")),
 		whileClosed(operation.Write("EndBackup", g.Installation.endBackup, "Elsewhere", "FileId")),

@@ -3,6 +3,7 @@ package operator
 import (
 	"context"
 	"encoding/json"
+	"slices"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
@@ -98,5 +99,6 @@ func checkWarnings(checks []diagnosis.Check) (all []string) {
 
 func (s *DoctorService) checks(ctx context.Context, facts diagnosis.InstallationFacts) ([]diagnosis.Check, error) {
 	lost, err := s.lossChecks(ctx, shownChanges)
-	return append(diagnosis.ExamineInstallation(facts), lost...), err
+	retention := diagnosis.ExamineRetention(s.retentionFacts(ctx), facts.Backup)
+	return slices.Concat(diagnosis.ExamineInstallation(facts), retention, lost), err
 }

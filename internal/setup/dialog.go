@@ -125,6 +125,9 @@ func (h *host) printPlan() {
 	} else {
 		h.row("backups", "none")
 	}
+	if h.limitsBackups() {
+		h.row("retention", describeBackupLimit())
+	}
 	h.printAdministrator()
 }
 

@@ -140,6 +140,12 @@ func (h *host) verifyChoice(ctx context.Context) (*backup.Report, error) {
 		from.Place = from.File
 	}
 
+	from.WithoutEvents = h.WithoutEvents
+	if err := h.service.Run(func() error { return h.OfferWithoutEvents(&from) }); err != nil {
+		return nil, err
+	}
+	h.WithoutEvents = from.WithoutEvents
+
 	report, err := h.examineBackup(ctx, from)
 	if err != nil {
 		return nil, err

@@ -48,6 +48,8 @@ type Options struct {
 	Redact Redactor
 	// ChooseBackup replaces a directory in Restoration.File with one of its backups.
 	ChooseBackup func(*backup.Restoration) error
+	// OfferWithoutEvents announces a slow restore, and may set Restoration.WithoutEvents.
+	OfferWithoutEvents func(*backup.Restoration) error
 }
 
 // Redactor returns a setting's values without their secrets.
@@ -141,6 +143,9 @@ func Run(ctx context.Context, options Options) (result Result, err error) {
 			h.printf("%s", h.restore.describeNotes())
 		}
 	}()
+	if err := h.noteNewInstallation(); err != nil {
+		return result, err
+	}
 	for _, step := range h.steps() {
 		if err := h.apply(ctx, step); err != nil {
 			return result, err
@@ -189,6 +194,10 @@ func (h *host) steps() []step {
 	steps = append(steps, step{"service", h.startService}, step{"passphrase", h.addPassphrase})
 	if h.Admin != "" {
 		steps = append(steps, step{"administrator", h.handOver})
+	}
+
+	if h.limitsBackups() {
+		steps = append(steps, step{"retention", h.limitBackups})
 	}
 
 	if h.destination.unusable != nil {

@@ -59,12 +59,12 @@ declare global {
         FindKeys: [FindKeys, { Keys: FoundKey[]; Total: number; Hidden: number; NextToken?: string }]
         GetHistory: [
           { Resources?: string[]; Since?: Date; MaxResults?: number; NextToken?: string },
-          { Events: Output<'cloudtrail', 'LookupEvents'>['Events']; KeyNames?: KeyName[]; NextToken?: string },
+          { Events: Output<'cloudtrail', 'LookupEvents'>['Events']; KeyNames?: KeyName[]; NextToken?: string; CompleteSince?: Date },
         ]
         FindEvents: [
           Pick<Input<'cloudtrail', 'LookupEvents'>, 'LookupAttributes' | 'StartTime' | 'EndTime' | 'MaxResults' | 'NextToken'> &
             { OnlyRefused?: boolean; OnlyDenied?: boolean; OnlyCryptographic?: boolean; RequestId?: string; AuthorizationId?: string },
-          { Events: Output<'cloudtrail', 'LookupEvents'>['Events']; KeyNames?: KeyName[]; NextToken?: string; ReachedTime?: Date },
+          { Events: Output<'cloudtrail', 'LookupEvents'>['Events']; KeyNames?: KeyName[]; NextToken?: string; ReachedTime?: Date; CompleteSince?: Date },
         ]
         ExplainRefusal: [{ AuthorizationId: string }, { ActionName: string; Resource: string; Reasons: RefusalReason[] }]
         ExplainPermission: [{ PrincipalArn: string; ActionName: string; KeyId?: string; EncryptionContext?: Record<string, string> }, { Allowed: boolean; By?: string }]

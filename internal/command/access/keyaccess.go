@@ -40,6 +40,10 @@ type keyAccessReport struct {
 	Principals   []operator.KeyAccess
 	Uses         []operator.DayOfUse
 	CountedSince *time.Time
+	LastUsed     *time.Time // nil if there was no use since TrackedSince
+	TrackedSince *time.Time
+
+	created time.Time
 }
 
 // Needs implements target.Command.
@@ -75,6 +79,16 @@ func (c *keyAccessCommand) Run(ctx context.Context, env target.Env) error {
 	access.Uses = usage.Uses
 	access.CountedSince = usage.CountedSince
 
+	// The last use outlives the events.
+	last, err := kms.NewFromConfig(conn.Config).GetKeyLastUsage(ctx, &kms.GetKeyLastUsageInput{KeyId: &access.KeyArn})
+	if err != nil {
+		return conn.Explain("reading the key's last use", "GetKeyLastUsage", err)
+	}
+	access.TrackedSince = last.TrackingStartDate
+	if last.KeyLastUsage != nil {
+		access.LastUsed = last.KeyLastUsage.Timestamp
+	}
+
 	env.Record(access)
 	_, err = io.WriteString(env.Stdout, access.text())
 	return err
@@ -99,6 +113,7 @@ func (r *keyAccessReport) readKey(ctx context.Context, conn *target.Connection, 
 	r.KeyArn = aws.ToString(key.Arn)
 	r.KeyState = string(key.KeyState)
 	r.DeletionDate = key.DeletionDate
+	r.created = aws.ToTime(key.CreationDate)
 
 	pages := kms.NewListAliasesPaginator(client, &kms.ListAliasesInput{KeyId: key.Arn})
 	for pages.HasMorePages() {

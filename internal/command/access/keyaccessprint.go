@@ -37,12 +37,29 @@ func (r *keyAccessReport) text() string {
 		{"Key:", r.KeyArn},
 		{"Aliases:", cmp.Or(strings.Join(r.Aliases, ", "), "none")},
 		{"State:", state},
+		{"Last use:", r.lastUse()},
 	})
 
 	return header +
 		"\nWho can use this key\n" + r.principalTable() +
-		"\nWho used this key in the last 30 days\n" + r.usageTable() +
+		"\nWho used this key " + r.period() + "\n" + r.usageTable() +
 		keyAccessCaveat
+}
+
+func (r *keyAccessReport) lastUse() string {
+	if r.LastUsed != nil {
+		return r.LastUsed.UTC().Format(time.RFC3339)
+	}
+	return "none since " + aws.ToTime(r.TrackedSince).UTC().Format(time.RFC3339)
+}
+
+// period claims 30 days only if the audit log has them, or the key's whole life.
+func (r *keyAccessReport) period() string {
+	since := aws.ToTime(r.CountedSince)
+	if since.Before(time.Now().AddDate(0, 0, -30)) || since.Sub(r.created) < time.Second {
+		return "in the last 30 days"
+	}
+	return "(the audit log is complete only since " + since.UTC().Format(time.RFC3339) + ")"
 }
 
 func (r *keyAccessReport) principalTable() string {
@@ -64,7 +81,7 @@ func (r *keyAccessReport) principalTable() string {
 // usageTable adds up the daily counts for each principal and operation, the most recently used first.
 func (r *keyAccessReport) usageTable() string {
 	if len(r.Uses) == 0 {
-		return "No requests. Usage tracking began at " + aws.ToTime(r.CountedSince).UTC().Format(time.RFC3339) + ".\n"
+		return "No requests. The audit log covers this key since " + aws.ToTime(r.CountedSince).UTC().Format(time.RFC3339) + ".\n"
 	}
 
 	type group struct{ principal, operation string }

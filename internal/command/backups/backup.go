@@ -27,7 +27,7 @@ type BackupCommand struct {
 	PassphraseFile string  `help:"Allow the backup to be decrypted with the passphrase in this file. A passphrase is required if the seal is a TPM or a file in the data directory, unless the installation also has a recovery passphrase, a PKCS #11 seal or a KMS seal." placeholder:"FILE"`
 	Check          bool    `help:"Verify the new file with a test restore, like \"admin restore --check\". If verification fails, the backup fails and older files are kept."`
 	Close          bool    `help:"Reject all requests from the start of the backup until you run \"admin reopen\". Use this to migrate to another host or database."`
-	EventDays      *uint16 `help:"Exclude audit events older than this many days." absent:"include all 90 days" placeholder:"DAYS"`
+	EventDays      *uint16 `help:"Exclude audit events older than this many days." absent:"the limit of \"admin trail retention\", or all events" placeholder:"DAYS"`
 	cli.S3Flag
 	target.RootKeyFlags
 	export *backup.Export
@@ -136,7 +136,8 @@ func (c *BackupCommand) Run(ctx context.Context, env target.Env) error {
 	case errors.Is(err, postgres.ErrOtherRelease):
 		return cli.Hinted(err, "rerun the command with the same keyward version as the server; this binary is "+cli.Release)
 	case errors.Is(err, backup.ErrNoRoom):
-		return cli.Hinted(err, otherDisk+"; to exclude audit events, add --event-days 0")
+		return cli.Hinted(err, otherDisk+"; to exclude audit events, add --event-days 0, "+
+			"or limit them in all backups with keyward admin trail retention --in-backups SIZE")
 	case errors.Is(err, backup.ErrUnpacked):
 		return cli.Hinted(err, "back up without --close; then, if audit events are corrupted: "+c.repairTrail())
 	case err != nil:

@@ -31,7 +31,7 @@ type RestoreCommand struct {
 	cli.DatabaseEnvFlag
 	PassphraseFile string `help:"Read the backup's passphrase from this file." absent:"decrypt the backup with the seal, or prompt for the passphrase" placeholder:"FILE"`
 	Check          bool   `help:"Only verify the backup, by restoring it to a temporary directory and decrypting each key."`
-	WithoutEvents  bool   `help:"Skip audit events and HSM audit logs, for example because they are corrupted."`
+	WithoutEvents  bool   `help:"Skip audit events and HSM audit logs, to restore faster or because they are corrupted."`
 	Original       string `help:"List the changes that the restore would roll back. Specify the original installation's data directory, audit log directory or database URL." placeholder:"PATH|URL"`
 	cli.S3Flag
 	cli.AsOfFlag
@@ -92,6 +92,12 @@ func (c *RestoreCommand) restore(ctx context.Context, env target.Env, from backu
 	if c.Check {
 		return checkBackup(ctx, env, from, isDirectory)
 	}
+
+	from.WithoutEvents = c.WithoutEvents // perhaps chosen before a mistyped passphrase
+	if err := backupchoice.OfferWithoutEvents(ctx, env.Env, &from, backupchoice.Pace{MayAsk: true}); err != nil {
+		return err
+	}
+	c.WithoutEvents = from.WithoutEvents
 
 	made, err := backup.Restore(ctx, from)
 	if err != nil {

@@ -26,7 +26,7 @@ type SetupCommand struct {
 	Admin          string   `help:"Make this IAM user an administrator, write its credentials to /root/USER.env, and deactivate the initial access key." placeholder:"USER"`
 	Config         string   `help:"Merge this YAML file into the service's configuration. The file contains settings for \"keyward up\", or for \"keyward serve\" if you specify --node." placeholder:"FILE"`
 	Restore        *string  `group:"backup" help:"Restore data and settings from this backup file, or from the newest backup in this directory or s3://BUCKET/PREFIX. Existing data is moved aside." placeholder:"PATH"`
-	WithoutEvents  bool     `group:"backup" help:"With --restore, skip audit events and HSM audit logs, for example because they are corrupted."`
+	WithoutEvents  bool     `group:"backup" help:"With --restore, skip audit events and HSM audit logs, to restore faster or because they are corrupted."`
 	PassphraseFile string   `group:"backup" help:"Read the recovery passphrase from this file." absent:"ask on the terminal" placeholder:"FILE"`
 	BackupTo       string   `group:"backup" help:"Write backups to this directory or s3://BUCKET/PREFIX." absent:"the configured destination, or the bucket of --restore" placeholder:"PATH" s3:""`
 	LocalBackups   bool     `group:"backup" help:"Accept a backup directory on the same file system as the data."`
@@ -91,6 +91,9 @@ func (c *SetupCommand) Run(ctx context.Context, env cli.Env) (err error) {
 			return backupchoice.Choose(ctx, env, from, (*backup.Listing).Newest) // the plan lists its problems
 		},
 
+		OfferWithoutEvents: func(from *backup.Restoration) error {
+			return backupchoice.OfferWithoutEvents(ctx, env, from, backupchoice.Pace{WithCheck: true, MayAsk: !c.Yes})
+		},
 		ChangePassphrase: c.ChangePassphrase,
 	}
 	if c.Restore != nil {

@@ -19,13 +19,14 @@ import (
 
 // Command is `keyward admin trail …`.
 type Command struct {
-	Follow  trailFollow  `cmd:"" help:"Stream audit events as JSON lines, for example to a SIEM."`
-	Verify  trailVerify  `cmd:"" help:"Verify that no log file or event was removed, modified, reordered or added."`
-	Deliver trailDeliver `cmd:"" help:"Write pending audit events to the log files immediately."`
-	Repair  trailRepair  `cmd:"" help:"Remove corrupted audit events from the database so that log delivery can resume."`
-	Remove  trailRemove  `cmd:"" help:"Delete old audit events and log files to free disk space."`
-	Keys    trailKeys    `cmd:"" help:"Print the public keys for verifying audit log digests."`
-	Upload  trailUpload  `cmd:"" help:"Upload new audit log files to S3 or S3-compatible storage."`
+	Follow    trailFollow    `cmd:"" help:"Stream audit events as JSON lines, for example to a SIEM."`
+	Verify    trailVerify    `cmd:"" help:"Verify that no log file or event was removed, modified, reordered or added."`
+	Deliver   trailDeliver   `cmd:"" help:"Write pending audit events to the log files immediately."`
+	Repair    trailRepair    `cmd:"" help:"Remove corrupted audit events from the database so that log delivery can resume."`
+	Remove    trailRemove    `cmd:"" help:"Delete old audit events and log files to free disk space."`
+	Retention trailRetention `cmd:"" help:"Show or limit how many audit events the database and the backups keep."`
+	Keys      trailKeys      `cmd:"" help:"Print the public keys for verifying audit log digests."`
+	Upload    trailUpload    `cmd:"" help:"Upload new audit log files to S3 or S3-compatible storage."`
 }
 
 type trailVerify struct {
@@ -83,6 +84,7 @@ func (c *trailVerify) Run(ctx context.Context, env target.Env) error {
 		"verdict": verdict(report), "findings": report.Findings, "repairs": report.Repairs,
 		"digests": report.Digests, "logFiles": report.Logs, "undigestedLogFiles": report.Undigested, "events": report.Records,
 		"removedBefore": report.RemovedBefore, "removedDigests": report.Removed.Digests, "removedLogFiles": report.Removed.Logs,
+		"expiredBefore": report.ExpiredBefore,
 	})
 	var text strings.Builder
 	for _, f := range report.Findings {
@@ -97,6 +99,9 @@ func (c *trailVerify) Run(ctx context.Context, env target.Env) error {
 	}
 	if before := report.RemovedBefore; !before.IsZero() {
 		fmt.Fprintf(&text, "removed by admin trail remove: the events before %s\n", before.Format(time.RFC3339))
+	}
+	if before := report.ExpiredBefore; !before.IsZero() {
+		fmt.Fprintf(&text, "no longer in the database: the events before %s\n", before.Format(time.RFC3339))
 	}
 	if r := report.Removed; r.Digests > 0 {
 		cause := "removed by --trail-days"

@@ -25,6 +25,9 @@ const (
 	failingKeys = 8   // keys whose events are read
 )
 
+// wholeHistory is CloudTrail's 90 days, less the time that the response may have taken.
+const wholeHistory = 90*24*time.Hour - time.Hour
+
 // cryptographic are the operations that use a key.
 var cryptographic = kmstypes.KeyLastUsageTrackingOperation("").Values()
 
@@ -42,6 +45,7 @@ type search struct {
 	failing    bool // a cryptographic call has failed in the FailureWindow
 	// otherRegions is nil if the endpoint does not report them.
 	otherRegions []failingRegion
+	historySince time.Time // see diagnosis.Facts.HistorySince
 
 	traced map[string]diagnosis.Fact[tracedKey] // by record.keyIDHash
 }
@@ -70,6 +74,8 @@ func (g *gatherer) readCalls(ctx context.Context, f *diagnosis.Facts, store stri
 			"Encrypt, GenerateDataKey and Sign, and for each unusable key. On AWS, events can be delayed by 15 " +
 			"minutes")
 	}
+
+	f.HistorySince = s.historySince
 
 	var failed diagnosis.Fact[[]record]
 	if s.wholeRegion() {
@@ -157,6 +163,8 @@ func (s *search) readCounts(ctx context.Context) error {
 		Days          []struct{ Refused int64 }
 		Failures      *struct{ LastTime time.Time } // earlier releases lack it
 		UncountedTime *time.Time
+		CountedSince  time.Time
+		Time          time.Time
 		OtherRegions  []failingRegion
 	}
 	in := struct{ IncludeOtherRegions bool }{s.wholeRegion()}
@@ -164,6 +172,9 @@ func (s *search) readCounts(ctx context.Context) error {
 		return errors.Join(err, errors.ErrUnsupported)
 	}
 	s.otherRegions = activity.OtherRegions
+	if activity.Time.Sub(activity.CountedSince) < wholeHistory {
+		s.historySince = activity.CountedSince
+	}
 	s.failing = activity.Failures != nil && s.now.Sub(activity.Failures.LastTime) < diagnosis.FailureWindow
 	began := s.now.Add(-diagnosis.FailureWindow).UTC().Truncate(24 * time.Hour) // the first day that matters
 	left := activity.Days[len(activity.Days)-1].Refused

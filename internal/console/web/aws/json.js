@@ -1,7 +1,7 @@
 // AWS's JSON protocol: times are seconds since 1970, and bytes are in base64. Only a member's name identifies its type.
 import { Shown, fromBase64, toBase64 } from './values.js'
 
-const time = /(Date|Time|Timestamp|ValidTo|CountedSince|^LastUsed|^At|^End)$/
+const time = /(Date|Time|Timestamp|ValidTo|CountedSince|CompleteSince|^LastUsed|^At|^End)$/
 const blob = /^(Plaintext|PublicKey|Signature|Mac|ImportToken|SharedSecret|PrivateKeyPlaintext|\w*CiphertextBlob)$/
 
 /** @param {object} input */

@@ -3,6 +3,7 @@ import { address, href } from '../../address.js'
 import { Time } from '../../kit/time.js'
 import { Problem } from '../../problem.js'
 import { html, useEffect, useState } from '../../vendor/preact.js'
+import { Coverage } from '../events/coverage.js'
 import { recordOf, useEvents, userOf } from '../events/events.js'
 import { allows, isConditional, kindOf, nameOf, rankOf, useAdministrators } from './administrators.js'
 
@@ -83,7 +84,7 @@ const loosening = /^(Put|Delete|Detach)(User|Group|Role)(Policy|PermissionsBound
 function useChanges(facts, principal) {
   const entities = [principal, ...facts.flatMap(fact => fact.of ?? [])]
   const ids = [...new Set(entities.flatMap(({ kind, name }) => [name, `${kind}/${name}`]))]
-  const { events, error, readOlder } = useEvents(ids.slice(0, maxIds))
+  const { events, since, error, readOlder } = useEvents(ids.slice(0, maxIds))
   const calls = (events ?? []).map(event => ({ event, record: recordOf(event) })).filter(({ event, record }) => !record.errorCode && event.EventSource === 'iam.amazonaws.com')
   const matching = (/** @type {Fact['setBy']} */ matches) => calls.filter(({ event, record }) => matches?.(event.EventName, record.requestParameters ?? {})).map(({ event }) => event)
   const changes = facts.map(({ setBy }) => matching(setBy))
@@ -94,7 +95,7 @@ function useChanges(facts, principal) {
   const loosens = matching((call, given) => loosening.test(call) && entities.some(one => one.kind !== 'policy' && names(given, one)))
   const at = calls.findIndex(({ event }) => changes.some(all => all[0] === event))
   const later = calls.slice(0, at < 0 ? undefined : at).map(({ event }) => event).filter(event => loosens.includes(event))
-  return { changes, latest: calls[at]?.event, later, error, known: !!events && !reading, cut: !!readOlder || ids.length > maxIds }
+  return { changes, latest: calls[at]?.event, later, since, error, known: !!events && !reading, cut: !!readOlder || ids.length > maxIds }
 }
 
 /** @param {{ event: Event }} props */
@@ -123,7 +124,7 @@ export function WayToPower({ arn }) {
 /** @param {{ way: import('./administrators.js').Way }} props */
 function Explained({ way }) {
   const facts = way.flatMap(factsOf)
-  const { changes, latest, later, error, known, cut } = useChanges(facts, entity(way[0].PrincipalArn))
+  const { changes, latest, later, since, error, known, cut } = useChanges(facts, entity(way[0].PrincipalArn))
   return html`
     <section class="block way" aria-label="Administrator access">
       <h2>${rankOf(way)}${isConditional(way) && ', subject to conditions'}</h2>
@@ -140,7 +141,7 @@ function Explained({ way }) {
       <${Problem} error=${error} title="The change history could not be loaded" />
       <small>
         This is one access path, and there may be others. A later change to another policy, such as a permissions boundary, may be what made this path usable.
-        ${' '}The search covered the last 90 days in ${address.region}, using current resource names.
+        ${' '}The search covered ${address.region}, using current resource names. ${known && html`<${Coverage} since=${since} />`}
         ${known && cut && html` <strong>Only the most recent events were searched. For older events, see the <a href=${href('events')}>event history</a>.</strong>`}
       </small>
     </section>`

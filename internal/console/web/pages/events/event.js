@@ -8,6 +8,7 @@ import { placeOf } from '../../places.js'
 import { Problem } from '../../problem.js'
 import { html, useEffect, useState } from '../../vendor/preact.js'
 import { details } from './columns.js'
+import { Coverage } from './coverage.js'
 import { lookupBy, recordOf } from './events.js'
 import { History } from './history.js'
 import { LeftMaterial } from './leftmaterial.js'
@@ -21,7 +22,7 @@ export function EventPage({ id }) {
   const [{ output, error }, setAnswer] = useState(/** @type {import('../../live.js').Answer<import('./events.js').Page>} */ ({}))
   useEffect(() => { readOnce(operation('keyward', 'FindEvents', lookup)).then(setAnswer) }, []) // events do not change
   const event = output?.Events[0]
-  if (!event) return html`<h1 tabindex="-1">Event</h1><${Problem} error=${error} />${output && html`<p>Event ${id} was not found in ${address.region}. Event history covers the last 90 days.</p>`}`
+  if (!event) return html`<h1 tabindex="-1">Event</h1><${Problem} error=${error} />${output && html`<p>Event ${id} was not found in ${address.region}. <${Coverage} since=${output.CompleteSince} /></p>`}`
   const record = recordOf(event)
   const keys = event.Resources?.map(one => placeOf(one.ResourceName)).filter(({ kind }) => kind === 'KMS key').map(key => key.id) ?? []
   return html`

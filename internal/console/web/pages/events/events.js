@@ -21,7 +21,7 @@ export const recordOf = event => JSON.parse(event.CloudTrailEvent)
 /** userOf returns the name of the user or service that caused an event. @param {Event} event */
 export const userOf = event => event.Username ?? recordOf(event).userIdentity?.invokedBy ?? recordOf(event).userIdentity?.type ?? ''
 
-/** @typedef {{ Events: Event[], KeyNames?: AWS.KeyName[], NextToken?: string, ReachedTime?: Date }} Page */
+/** @typedef {{ Events: Event[], KeyNames?: AWS.KeyName[], NextToken?: string, ReachedTime?: Date, CompleteSince?: Date }} Page */
 /**
  * The events that were read of a lookup, without gaps. newest is the answer that was added last, at the time at. reached is how far a search came.
  *
@@ -59,9 +59,9 @@ export const useLookup = input => useListing(operation('cloudtrail', 'LookupEven
  * useListing returns the events of a listing as far as they are read, and adds new ones.
  *
  * @param {Listing} listing
- * @returns {{ events?: Event[], keyNames?: AWS.KeyName[], reached?: Date, error?: Error, busy: boolean, readOlder?: () => Promise<Known | undefined> }}
+ * @returns {{ events?: Event[], keyNames?: AWS.KeyName[], reached?: Date, since?: Date, error?: Error, busy: boolean, readOlder?: () => Promise<Known | undefined> }}
  *   readOlder reads the next page and returns everything that is known then, or undefined if that failed. It is undefined if
- *   there is no further page.
+ *   there is no further page. Events before since may have left the database.
  */
 export function useListing(listing) {
   const { output, error } = useRead(/** @type {AWS.Operation<'keyward', 'GetHistory'>} */ (listing)) // all have such an output
@@ -92,7 +92,7 @@ export function useListing(listing) {
     return /** @type {Promise<Known | undefined>} */ (reading.current)
   }
   const known = lookups.get(key)
-  return { events: known?.events, keyNames: known?.names, reached: known?.reached, error: error ?? failure, busy: !!reading.current, readOlder: known?.next ? readOlder : undefined }
+  return { events: known?.events, keyNames: known?.names, reached: known?.reached, since: known?.newest?.CompleteSince, error: error ?? failure, busy: !!reading.current, readOlder: known?.next ? readOlder : undefined }
 }
 
 /**

@@ -1,5 +1,6 @@
 import { address, href } from '../../address.js'
 import { now } from '../../changes.js'
+import { Coverage } from './coverage.js'
 import { recordOf, useEvents, userOf } from './events.js'
 import { Outcome } from './outcome.js'
 import { subjectOf } from './subject.js'
@@ -24,7 +25,7 @@ const routine = ['BeginContinuousBackup', 'BackUpClusters', 'EndContinuousBackup
  * @param {number} [props.limit] the number of lines, if the event history has the others
  */
 export function History({ title = 'History', ids, marks = [], names, limit }) {
-  const { events, keyNames, error, busy, readOlder } = useEvents(ids)
+  const { events, keyNames, since, error, busy, readOlder } = useEvents(ids)
   const [open, setOpen] = useState(false)
   const [list, hidesLines] = useOverflow()
   const showOlder = () => {
@@ -39,7 +40,7 @@ export function History({ title = 'History', ids, marks = [], names, limit }) {
     <section class="history ${open ? 'open' : ''}" aria-label=${title}>
       <h2>${title}</h2>
       <${Problem} error=${error} />
-      ${events && !lines.length && !readOlder && html`<p>No changes were recorded in ${address.region} in the last 90 days.</p>`}
+      ${events && !lines.length && !readOlder && html`<p>No changes were recorded in ${address.region}. <${Coverage} since=${since} /></p>`}
       <ol ref=${list} onScroll=${() => setOpen(true)}>
         ${fold(lines.toSorted((a, b) => Number(b.at) - Number(a.at))).slice(0, limit).map(line => html`
           <li>

@@ -11,6 +11,7 @@ import { Problem } from '../../problem.js'
 import { html, useEffect, useMemo, useRef, useState } from '../../vendor/preact.js'
 import { columnsOf, details } from './columns.js'
 import { CompareEvents, maxCompared } from './compare.js'
+import { Coverage } from './coverage.js'
 import { csvOf, jsonOf } from './download.js'
 import { useListing } from './events.js'
 import { addressOf, attributes, filterOf, inputOf, inRange } from './filter.js'
@@ -18,11 +19,11 @@ import { LookupForm } from './lookup.js'
 
 /** @typedef {import('./events.js').Event} Event */
 
-/** EventHistory lists the events of the last 90 days. The address has the filter. @param {{ attribute?: string, value?: string }} props */
+/** EventHistory lists the events that the database has. The address has the filter. @param {{ attribute?: string, value?: string }} props */
 export function EventHistory({ attribute, value }) {
   const [filter, setFilter] = useFilter(attribute, value)
   const input = inputOf(filter)
-  const { events, keyNames, reached, error, busy, readOlder } = useListing(operation('keyward', 'FindEvents', input))
+  const { events, keyNames, reached, since, error, busy, readOlder } = useListing(operation('keyward', 'FindEvents', input))
   const [selected, setSelected] = useState(/** @type {Set<string>} */ (new Set()))
   const [comparing, setComparing] = useState(false)
 
@@ -42,13 +43,14 @@ export function EventHistory({ attribute, value }) {
         <${Button} why=${why} onClick=${() => setComparing(true)}>Compare event details<//>
         <${Download} key=${JSON.stringify(input)} ...${{ rows, readOlder }} inFilter=${(/** @type {Event} */ event) => inRange(filter, event)} />`}
       empty=${html`
-        <p>${reached ? 'No match so far.' : 'No matching events. Event history covers the last 90 days.'}</p>
+        <p>${reached ? 'No match so far.' : 'No matching events.'}</p>
         ${filter.show !== 'all' && html`<${Button} onClick=${() => setFilter({ ...filter, show: 'all' })}>Search all calls<//>`}`} />
     ${reached && html`
       <${Notice} is="unknown">
         <p class="searched">The search went back to <${Time} at=${reached} />. Older events have not been searched yet.</p>
         <div class="actions"><${Button} busy=${busy} onClick=${readOlder}>Search older events<//></div>
       <//>`}
+    ${events && html`<p><small><${Coverage} since=${since} /></small></p>`}
     ${comparing && html`<${CompareEvents} events=${chosen} onClose=${() => setComparing(false)} />`}
     <${LookupCommand} input=${input} />`
 }

@@ -14,13 +14,14 @@ const day = 86_400_000
 const periods = { Today: [0, 1], Yesterday: [1, 1], 'Last 7 days': [6, 7], 'Last 30 days': [29, 30] }
 
 /** KeyUse shows who used the key, by day. @param {import('./key.js').KeyProps} props */
-export function KeyUse({ metadata: { KeyId } }) {
+export function KeyUse({ metadata: { KeyId, CreationDate } }) {
   const [period, setPeriod] = useState(/** @type {keyof typeof periods} */ ('Today'))
   const [back, days] = periods[period]
   const today = Math.floor(now().getTime() / day) // days are UTC's, as in the answer
-  const { output, error } = useRead(operation('keyward', 'GetKeyUse', {
-    KeyId, Since: new Date((today - back) * day), Until: new Date((today - back + days) * day - 1000),
-  }))
+  const Since = new Date((today - back) * day)
+  const { output, error } = useRead(operation('keyward', 'GetKeyUse', { KeyId, Since, Until: new Date((today - back + days) * day - 1000) }))
+  const during = `${period.replace('Last', 'in the last').toLowerCase()} (UTC)`
+  const partial = output && output.CountedSince > Since && Number(output.CountedSince) > Number(CreationDate) + 1000
   /** @type {import('../../kit/table.js').Column<AWS.DayOfUse>[]} */
   const columns = [
     { name: 'Principal', value: row => userName(row.PrincipalArn), cell: row => html`<${Principal} arn=${row.PrincipalArn} />` },
@@ -34,7 +35,8 @@ export function KeyUse({ metadata: { KeyId } }) {
     <${Problem} error=${error} />
     <${Table} title="Who used this key" level=${2} rows=${output?.Uses} id=${(/** @type {AWS.DayOfUse} */ row) => [row.Day, row.PrincipalArn, row.Operation].join(' ')}
       columns=${columns} order=${{ column: 'Last request', down: true }}
-      empty=${html`<p>This key was not used ${period.replace('Last', 'in the last').toLowerCase()} (UTC). ${output && html`Usage has been tracked since <${Time} at=${output.CountedSince} />.`}</p>`}
+      empty=${html`<p>${partial ? `No use was recorded ${during}, but some of that time is unknown.` : `This key was not used ${during}.`}</p>`}
       actions=${Object.keys(periods).map(name => html`
-        <button type="button" aria-pressed=${name === period} onClick=${() => setPeriod(/** @type {keyof typeof periods} */ (name))}>${name}</button>`)} />`
+        <button type="button" aria-pressed=${name === period} onClick=${() => setPeriod(/** @type {keyof typeof periods} */ (name))}>${name}</button>`)} />
+    ${partial && html`<p><small>The counts are complete only since <${Time} at=${output.CountedSince} />. The key's last use is always kept.</small></p>`}`
 }

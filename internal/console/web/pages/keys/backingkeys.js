@@ -35,7 +35,7 @@ export async function findBackingKey(id, lookUp) {
 }
 
 /**
- * useBackingKeys returns the ids of key material by KMS key, for keys of the last 90 days. It reads them while wanted is true, or after a call
+ * useBackingKeys returns the ids of key material by KMS key, for keys whose creation is in the event history. It reads them while wanted is true, or after a call
  * of want.
  *
  * @param {boolean} wanted @param {string[]} keys those in key stores

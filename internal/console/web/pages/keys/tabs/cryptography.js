@@ -75,7 +75,7 @@ function BackingKeyIn({ lookup, id }) {
   const backingKey = backingKeyOf(useFirst(listing, event => event.CloudTrailEvent.includes(id)))
   if (backingKey) return html`<${Id}>${backingKey}<//>`
   if (listing.error) return html`<${Unread} error=${listing.error} />`
-  return listing.events && !listing.busy && 'Not found in the last 90 days of events. The ID will appear after the key is next used.'
+  return listing.events && !listing.busy && 'Not found in the event history. The ID will appear after the key is next used.'
 }
 
 /** @param {KeyProps} props */
