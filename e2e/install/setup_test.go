@@ -29,8 +29,9 @@ func TestInterruptedSetup(t *testing.T) {
 
 	h.sh("mount /var/backups/keyward; mount -t tmpfs -o mode=0755 tmpfs /var/lib/keyward")
 	keywardtest.WantTexts(t, h.killAfterEachStep(scriptedSetup+" --config settings.yaml"),
-		"✓ seal", "✓ settings", "✓ service", "✓ passphrase", "✓ administrator", "✓ backup")
+		"✓ seal", "✓ settings", "✓ service", "✓ passphrase", "✓ administrator", "✓ retention", "✓ backup")
 	h.wantRisks("", "alerts")
+	h.sh("keyward admin trail retention --json", `"backupBytes": 2000000000`)
 	h.sh(asAlice+encryptBoth+"keyward admin backup; keyward admin list-accounts", "012345678901")
 
 	h.rejectBadRestores()
@@ -77,6 +78,7 @@ func TestSetupAdopts(t *testing.T) {
 		keywardtest.WantTexts(t, h.killAfterEachStep(scriptedSetup), "✓ seal", "restarted keyward", "✓ old seal")
 		h.wantRisks("cmp old.key /etc/keyward/retired-seal-*.key; test ! -e /var/lib/keyward/seal.key", "alerts")
 		h.fails(1, "keyward admin seal list --seal-key old.key")
+		h.sh("keyward admin trail retention --json", `"backupBytes": 0`)
 		h.sh(asAlice+decryptBoth, "secretsecret")
 	})
 

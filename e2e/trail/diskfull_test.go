@@ -70,6 +70,7 @@ func fillUntilWarned(t *testing.T, i *keywardtest.Installation, dir string, dail
 			if left < 7 || left > 9 || !strings.Contains(out.Warnings[0], "will be full on ") {
 				t.Errorf("%.1f days before the disk is full: %s", left, out.Warnings)
 			}
+			keywardtest.WantTexts(t, out.Warnings[0], fmt.Sprintf("keyward admin trail retention --days %d --in-backups 2GB", n))
 			return
 		}
 		if left < 2 {
