@@ -40,6 +40,23 @@ func TestBesideMoto(t *testing.T) {
 	}
 }
 
+// TestStackKeys deploys a stack with a key, an alias and a bucket, in one wrapped command.
+func TestStackKeys(t *testing.T) {
+	keywardtest.NeedTools(t)
+	installed(t, "dist/moto")
+	if !keywardtest.InOwnNetwork(t) {
+		return
+	}
+
+	p := newProject(t)
+	must.Do(t, os.CopyFS(p.dir, os.DirFS("testdata/stack")))
+	p.save(t, "deploy.sh", keywardtest.Blocks(t, motoPage, "stack", "sh")[0].Text)
+
+	commands := keywardtest.Blocks(t, motoPage, "moto-servers", "sh")
+	startMoto(t, "exec env "+commands[0].Text)
+	p.wantPass(t, replaced(t, commands[1].Text, "make test", "bash -e test.sh"))
+}
+
 func TestOpenTofuThroughOneEndpoint(t *testing.T) {
 	plugins := installed(t, "dist/conda/plugins")
 	installed(t, "dist/moto")

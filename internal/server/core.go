@@ -27,6 +27,7 @@ import (
 	"keyward/internal/installation/selfcheck"
 	"keyward/internal/nodes/preload"
 	"keyward/internal/operator"
+	"keyward/internal/server/emulator"
 	"keyward/internal/server/metrics"
 	"keyward/internal/services/cloudhsm"
 	"keyward/internal/services/cloudhsm/fleet"
@@ -81,6 +82,7 @@ type core struct {
 	enclaves     *installation.EnclaveRoots
 	operators    *operator.Groups
 	handler      *wire.Handler
+	emulator     *emulator.Proxy // nil without Common.Forward
 	traffic      traffic.Counter
 	server       *httpserver.Server // nil before the endpoint is open
 	metrics      *metrics.Metrics
@@ -373,7 +375,7 @@ func (i *core) openHandler(context.Context) (err error) {
 		Services:      i.services(),
 		Authenticator: i.identity,
 		Dev:           i.common.Dev,
-		Finished:      i.common.Finished,
+		Finished:      i.openEmulator(),
 		Recorder:      i.data.DB,
 		Now:           i.clock.Now,
 		Log:           i.common.Log,

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"net/http"
 	"path"
 	"slices"
@@ -12,8 +13,11 @@ import (
 	"keyward/internal/server/emulator"
 )
 
-// resetPaths delete all resources of Moto or LocalStack.
-var resetPaths = []string{"/moto-api/reset", "/_localstack/state/reset"}
+// resetPaths delete all resources of Moto, LocalStack, MiniStack or floci.
+var resetPaths = []string{
+	"/moto-api/reset", "/_localstack/state/reset", "/_ministack/reset",
+	"/_floci/state/reset", "/_floci/state/nuke", "/_localstack/state/nuke",
+}
 
 var (
 	errWebsite = &fault.Error{
@@ -35,17 +39,28 @@ type forwarder struct {
 	core  *core
 	own   http.Handler
 	pages *http.ServeMux // the part of own that is not an API
-	proxy *emulator.Proxy
+}
+
+// openEmulator connects the services to the emulator, if there is one. It returns
+// wire.Config.Finished.
+func (i *core) openEmulator() (finished func(wire.Outcome)) {
+	if i.common.Forward == nil {
+		return i.common.Finished
+	}
+
+	stacks := &stackKeys{core: i}
+	reject := func(w http.ResponseWriter, r *http.Request, f *fault.Error) { i.handler.Reject(w, r, f) }
+	rejected := func(message string) { stacks.finished(wire.Outcome{EmulatorError: message}) }
+	i.emulator = emulator.NewProxy(i.common.Forward, loglimit.New(i.common.Log), reject, rejected)
+
+	stacks.emulator = emulator.KMS{Proxy: i.emulator, AccessKeyID: cmp.Or(i.common.DevAccessKeyID, "test")}
+	i.keys.Access.Absent = stacks.adopt
+	return stacks.finished
 }
 
 // forwarding returns a handler that passes keyward's requests to own, and the rest to the emulator.
 func (i *core) forwarding(own http.Handler, pages *http.ServeMux) *forwarder {
-	return &forwarder{
-		core:  i,
-		own:   own,
-		pages: pages,
-		proxy: emulator.NewProxy(i.common.Forward, loglimit.New(i.common.Log), i.handler.Reject),
-	}
+	return &forwarder{core: i, own: own, pages: pages}
 }
 
 // ServeHTTP implements http.Handler.
@@ -66,13 +81,13 @@ func (f *forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if fromBrowser(head) { // an uploaded page must not act with the console's origin
 			w.Header().Set("Content-Security-Policy", "sandbox")
 		}
-		f.proxy.ServeHTTP(w, r)
+		f.core.emulator.ServeHTTP(w, r)
 	}
 }
 
 // Close ends the forwarded requests, because a long poll would delay the shutdown.
 func (f *forwarder) Close() error {
-	f.proxy.Close()
+	f.core.emulator.Close()
 	return nil
 }
 

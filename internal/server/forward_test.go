@@ -118,6 +118,8 @@ func TestForwardDestinations(t *testing.T) {
 		"LocalStack's health":   {line: "GET /_localstack/health", want: 200},
 
 		"Moto's reset":       {line: "POST /moto-api/reset", want: 501},
+		"MiniStack's reset":  {line: "POST /_ministack/reset", want: 501},
+		"floci's reset":      {line: "POST /_floci/state/reset", want: 501},
 		"LocalStack's reset": {line: "POST /_localstack/state/reset", want: 501},
 
 		"local script":    {line: "PUT /bucket/key", headers: local, want: emulated},

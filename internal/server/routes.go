@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"keyward/internal/console"
+	"keyward/internal/server/emulator"
 )
 
 // routes adds health checks, metrics and the console to the AWS APIs, whose requests all have the path "/". The AWS handler
@@ -21,7 +22,7 @@ func (i *core) routes() http.Handler {
 	})
 	mux.HandleFunc("GET /readyz/hsms", i.hsmReadiness())
 	if i.common.Dev {
-		mux.HandleFunc("GET /_localstack/health", i.localStackHealth)
+		mux.HandleFunc("GET "+emulator.HealthPath, i.localStackHealth)
 	}
 	mux.Handle("GET /metrics", i.knownHost(i.selfCheck.NotingMetricsRead(i.metrics.Handler())))
 	mux.Handle("GET /console/", i.knownHost(console.Handler(i.changes)))
@@ -85,6 +86,11 @@ func (i *core) localStackHealth(w http.ResponseWriter, r *http.Request) {
 	status, body := http.StatusOK, localStackReady
 	if i.whyNotReady(r.Context(), false) != "" {
 		status, body = http.StatusServiceUnavailable, `{"error": "GET /readyz names the cause"}`+"\n"
+	} else if i.emulator != nil {
+		var err error
+		if body, err = i.emulator.Health(r.Context(), body); err != nil {
+			status, body = http.StatusServiceUnavailable, `{"error": "the emulator of --forward is down"}`+"\n"
+		}
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)

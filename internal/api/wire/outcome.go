@@ -26,6 +26,9 @@ type Outcome struct {
 	Unserved string
 	// Rejection is the reason for a failed authentication or authorization, or that of Reject.
 	Rejection string
+
+	// EmulatorError is the message with which another emulator has rejected a forwarded request.
+	EmulatorError string
 }
 
 // reportOutcome calls Config.Finished.

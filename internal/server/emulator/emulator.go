@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -19,12 +20,17 @@ import (
 const (
 	dialTimeout = 5 * time.Second
 	maxIdle     = 64 // connections, for suites that run in parallel
+
+	// Limits of keyward's own requests. Moto loads a service at its first request.
+	askTimeout = 30 * time.Second
+	maxAnswer  = 16 << 20
 )
 
 // ParseURL checks the URL of an emulator.
 func ParseURL(text string) (*url.URL, error) {
 	u, err := url.Parse(text)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" {
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" ||
+		strings.ContainsAny(u.Host, `'"$`) { // the host is printed for shells
 		return nil, errors.New("the emulator's URL must begin with http:// or https:// and a host")
 	}
 
@@ -45,9 +51,11 @@ type Proxy struct {
 	close context.CancelFunc
 }
 
-// NewProxy returns a Proxy that calls reject for each request that the emulator does not answer.
+// NewProxy returns a Proxy that calls reject for each request that the emulator does not answer, and
+// rejected with the message of each error that the emulator blames on the request.
 func NewProxy(
-	target *url.URL, log *slog.Logger, reject func(http.ResponseWriter, *http.Request, *fault.Error),
+	target *url.URL, log *slog.Logger,
+	reject func(http.ResponseWriter, *http.Request, *fault.Error), rejected func(message string),
 ) *Proxy {
 	p := &Proxy{target: target}
 	p.open, p.close = context.WithCancel(context.Background())
@@ -63,6 +71,12 @@ func NewProxy(
 		Rewrite:   p.rewrite,
 		Transport: p.transport,
 		ErrorLog:  slog.NewLogLogger(log.Handler(), slog.LevelWarn),
+		ModifyResponse: func(r *http.Response) error {
+			if message := peekError(r); message != "" {
+				rejected(message)
+			}
+			return nil
+		},
 		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
 			if r.Context().Err() != nil { // the client has left, or the server is stopping
 				panic(http.ErrAbortHandler)
@@ -103,6 +117,28 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	r.Body = body
 
 	p.reverse.ServeHTTP(response{w, body}, r)
+}
+
+// ask sends a request of keyward's own.
+func (p *Proxy) ask(
+	ctx context.Context, method, path string, header http.Header, body io.Reader,
+) (status int, answer []byte, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	defer context.AfterFunc(p.open, cancel)()
+
+	request, err := http.NewRequestWithContext(ctx, method, p.target.String()+path, body)
+	if err != nil {
+		return 0, nil, err
+	}
+	request.Header = header
+
+	response, err := p.transport.RoundTrip(request)
+	if err != nil {
+		return 0, nil, err
+	}
+	answer, err = io.ReadAll(io.LimitReader(response.Body, maxAnswer))
+	return response.StatusCode, answer, errors.Join(err, response.Body.Close())
 }
 
 // Close aborts the requests in progress, and closes the connections to the emulator.

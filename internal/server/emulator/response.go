@@ -1,9 +1,11 @@
 package emulator
 
 import (
+	"bufio"
 	"errors"
 	"io"
 	"net/http"
+	"regexp"
 	"strings"
 	"sync/atomic"
 )
@@ -50,6 +52,29 @@ func (b *requestBody) Read(p []byte) (int, error) {
 		b.ended.Store(true)
 	}
 	return n, err
+}
+
+// errorMessage matches the message of an error in any of AWS's text protocols.
+var errorMessage = regexp.MustCompile(`(?i)"message" *: *"((?:[^"\\]|\\.)+)|<message>([^<]+)`)
+
+// peekError returns the message of a response with a status 4xx, or "". It leaves the body unread.
+func peekError(r *http.Response) string {
+	const maxError = 2 << 10
+	if r.StatusCode/100 != 4 {
+		return ""
+	}
+
+	body := bufio.NewReaderSize(r.Body, maxError)
+	start, _ := body.Peek(maxError) // most errors are shorter
+	r.Body = struct {
+		io.Reader
+		io.Closer
+	}{body, r.Body}
+
+	if match := errorMessage.FindSubmatch(start); match != nil {
+		return string(match[1]) + string(match[2])
+	}
+	return ""
 }
 
 // lowerMetadata spells the names of an object's metadata in lower case, as S3 does. net/http

@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"keyward/internal/api/operation"
+	"keyward/internal/base/arn"
 	"keyward/internal/base/fault"
 	"keyward/internal/services/kms/keys"
 )
@@ -31,6 +32,9 @@ type Service struct {
 	GrantsPerKey, PolicyBytes int
 	// Defaults returns the condition keys that an action has even when the request omits the member.
 	Defaults func(action string) []Condition
+	// Absent may create a key or alias that a request names before it counts as missing. Only test
+	// servers set it. name is a key ID or an alias name.
+	Absent func(ctx context.Context, scope arn.Scope, name string) error
 }
 
 // Request describes the access that an operation needs to a key. It is checked before anything else about the

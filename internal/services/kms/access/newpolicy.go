@@ -45,6 +45,15 @@ func (s *Service) SetPolicy(ctx context.Context, call *operation.Call, k *keys.K
 	return err
 }
 
+// SetAdoptedPolicy is SetPolicy for a key that has no creator here, so nobody can be locked out.
+func (s *Service) SetAdoptedPolicy(ctx context.Context, k *keys.Key, document string) error {
+	p, err := s.examinePolicy(&keyContext{ctx: ctx}, document, "", true)
+	if err == nil {
+		p.put(k)
+	}
+	return err
+}
+
 // PolicyFindings returns why the caller's PutKeyPolicy would refuse a policy, and what never matches in it. Without a keyID, it does so
 // for CreateKey. Callers who may not make that call get only the findings about the text, so they do not learn which principals exist.
 func (s *Service) PolicyFindings(ctx context.Context, call *operation.Call, keyID, document string) ([]policy.Finding, error) {

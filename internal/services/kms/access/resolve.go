@@ -66,7 +66,19 @@ func (s *Service) Resolve(ctx context.Context, call *operation.Call, name string
 
 // Lookup returns a key by ID or, if the operation accepts it, by alias. The name is the caller's spelling, for error
 // messages.
-func (s *Service) Lookup(ctx context.Context, scope arn.Scope, resource, name string, accepts form) (t Target, err error) {
+func (s *Service) Lookup(ctx context.Context, scope arn.Scope, resource, name string, accepts form) (Target, error) {
+	t, err := s.lookUpStored(ctx, scope, resource, name, accepts)
+	if s.Absent == nil || !fault.Is(err, "NotFoundException") {
+		return t, err
+	}
+
+	if err := s.Absent(ctx, scope, resource); err != nil {
+		return Target{}, err
+	}
+	return s.lookUpStored(ctx, scope, resource, name, accepts)
+}
+
+func (s *Service) lookUpStored(ctx context.Context, scope arn.Scope, resource, name string, accepts form) (t Target, err error) {
 	id := resource
 	switch {
 	case !strings.HasPrefix(resource, keys.AliasPrefix):
