@@ -55,7 +55,7 @@ func TestWrappedCommandRunsUnchanged(t *testing.T) {
 	plain.Stdin = strings.NewReader("input")
 	want := mustRun(t, plain)
 
-	r := wrap(t, `"$0" clock show >/dev/null </dev/null; `+script) // without a request, keyward would warn
+	r := wrap(t, `"$0" doctor >/dev/null 2>&1 </dev/null; `+script) // without a KMS request, keyward would warn
 	r.Args = append(r.Args, args...)
 	r.Stdin = strings.NewReader("input")
 	if got, err := r.Output(); err != nil || string(got) != want || r.stderr.Len() > 0 {
@@ -93,7 +93,7 @@ func TestWrappedFailureListsDenials(t *testing.T) {
 	for status := range 2 {
 		r := wrap(t, fmt.Sprintf(`for id in nobody nobody AKIAPRODUCTION000001; do
 				AWS_ACCESS_KEY_ID=$id "$0" clock advance 1h 2>/dev/null
-			done; exit %d`, status), "--seed", seeds)
+			done; "$0" doctor >/dev/null 2>&1; exit %d`, status), "--seed", seeds)
 		r.wantStatus(t, r.Run(), status)
 
 		for _, part := range []string{"user/nobody", "AKIAPRODUCTION000001", "AWS_PROFILE"} {

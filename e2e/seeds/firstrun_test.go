@@ -93,7 +93,7 @@ func TestFirstRuns(t *testing.T) {
 			return copied(t, report, `(keyward dev .*\\\n.*)`)
 		},
 		"one_endpoint": func(t *testing.T, _ project, report string) string {
-			startMoto(t, "exec "+copied(t, report, `(moto_server -p \d+)`))
+			startMoto(t, "exec env "+copied(t, report, `(MOTO_ACCOUNT_ID=\d+ moto_server -p \d+)`))
 			return "keyward dev " + copied(t, report, `(--forward \S+)`) + " -- COMMAND"
 		},
 	}

@@ -69,7 +69,7 @@ func (c *DevCommand) Run(ctx context.Context, env cli.Env) error {
 	return daemon.WithTemporaryDir(ctx, cli.DevDirPrefix, func(ctx context.Context, dir string) error {
 		return daemon.RunService(ctx, env, log, func(ready func()) error {
 			return dev.serve(ctx, dir, func(at server.Endpoint, client installation.Environment) {
-				announceDev(env.Stdout, at, client)
+				announceDev(env.Stdout, at, devrun.Script(client, dev.config.Forward))
 				ready()
 			})
 		})
@@ -144,11 +144,11 @@ func (c *DevCommand) readSeeds(log *slog.Logger) (*seed.File, seed.AccessKey, er
 }
 
 // announceDev uses a single write, so a script that has read the first line can also read the variables.
-func announceDev(stdout io.Writer, at server.Endpoint, client installation.Environment) {
+func announceDev(stdout io.Writer, at server.Endpoint, script string) {
 	var text strings.Builder
 	announce(&text, at)
 	text.WriteString("All keys are deleted on exit. To connect, run this in another terminal:\n\n")
-	text.WriteString(devrun.Script(client))
+	text.WriteString(script)
 
 	_, _ = io.WriteString(stdout, text.String())
 }

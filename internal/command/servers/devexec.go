@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
+	"net/url"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -66,6 +67,7 @@ func (c *DevCommand) runWrapped(ctx context.Context, env cli.Env, args []string)
 		return err
 	}
 	dev.config.SkipHardening = true
+	run.emulator = dev.config.Forward
 	run.requests = devrun.NewRequests(arn.Scope{
 		Account: cmp.Or(c.Account, installation.DefaultAccount),
 		Region:  dev.config.Region,
@@ -90,6 +92,7 @@ type devExec struct {
 	args     []string
 	signals  devrun.Signals
 	requests *devrun.Requests
+	emulator *url.URL      // nil without --forward
 	logLevel slog.LevelVar // unless --log-level is specified
 }
 
@@ -97,7 +100,7 @@ type devExec struct {
 func (e *devExec) execute(ctx context.Context, client installation.Environment) error {
 	e.logLevel.Set(slog.LevelError) // tests cause warnings on purpose
 
-	variables, err := devrun.Environment(os.Environ(), client)
+	variables, err := devrun.Environment(os.Environ(), client, e.emulator)
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package devrun_test
 
 import (
+	"net/url"
 	"os"
 	"slices"
 	"strings"
@@ -43,7 +44,7 @@ func TestEnvironment(t *testing.T) {
 		Region:      "us-east-1",
 		Data:        t.TempDir(),
 	}
-	env := must.Value(devrun.Environment(append(shell, "HOME="+home), server))(t)
+	env := must.Value(devrun.Environment(append(shell, "HOME="+home), server, nil))(t)
 
 	for _, want := range []string{
 		"AWS_BUCKET=a=b", "AWS_ENDPOINT_URL_SQS=http://queue.test", "AWS_EC2_METADATA_DISABLED=true",
@@ -62,5 +63,27 @@ func TestEnvironment(t *testing.T) {
 	got := string(must.Value(os.ReadFile(server.Data + "/aws-config"))(t))
 	if want := "[default]\n" + settings + "[profile work]\n" + settings; got != want {
 		t.Errorf("got the profiles %q, want %q", got, want)
+	}
+}
+
+func TestForwardWinsOverTheShell(t *testing.T) {
+	shell := []string{"AWS_ENDPOINT_URL=http://old.test", "AWS_ENDPOINT_URL_SQS=http://queue.test", "HOME=" + t.TempDir()}
+	server := installation.Environment{Endpoint: "http://127.0.0.1:1", Data: t.TempDir()}
+	emulator := &url.URL{Scheme: "http", Host: "moto.test:5001"}
+
+	env := strings.Join(must.Value(devrun.Environment(shell, server, emulator))(t), "\n")
+	for _, want := range []string{
+		"AWS_ENDPOINT_URL_SQS=http://queue.test", "AWS_ENDPOINT_URL_KINESIS=http://moto.test:5001", "no_proxy=127.0.0.1,moto.test",
+	} {
+		if !strings.Contains(env, want) {
+			t.Errorf("%s is missing from:\n%s", want, env)
+		}
+	}
+	if strings.Contains(env, "old.test") {
+		t.Errorf("the shell's endpoint remains in:\n%s", env)
+	}
+
+	if script := devrun.Script(server, emulator); !strings.Contains(script, "_KINESIS='http://moto.test:5001'") {
+		t.Errorf("the printed variables are:\n%s", script)
 	}
 }

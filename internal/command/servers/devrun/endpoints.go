@@ -3,6 +3,7 @@ package devrun
 import (
 	"cmp"
 	"maps"
+	"net/url"
 	"strings"
 
 	"keyward/internal/installation"
@@ -13,6 +14,9 @@ const endpointVariable = "AWS_ENDPOINT_URL"
 // ownServices always go to the server. Those that keyward implements only in part, such as EC2, go
 // there unless they have an endpoint of their own.
 var ownServices = []string{"KMS", "IAM", "STS", "CLOUDHSM_V2"}
+
+// directService bypasses the server, because its clients speak HTTP/2 without TLS.
+const directService = "KINESIS"
 
 // emulatedServices inherit an endpoint that the developer has set for all services, such as
 // LocalStack's. That endpoint cannot stay in AWS_ENDPOINT_URL: it may be a production KMS, and
@@ -25,13 +29,22 @@ var emulatedServices = strings.Fields(`
 	SECRETS_MANAGER SES SESV2 SFN SNS SQS SSM SWF`)
 
 // keepOtherEndpoints moves the developer's endpoints into service-specific variables, the only
-// setting that takes precedence over the server's AWS_ENDPOINT_URL.
-func (env variables) keepOtherEndpoints(p profiles) {
+// setting that takes precedence over the server's AWS_ENDPOINT_URL. An emulator of --forward
+// replaces the endpoint for all services, but not those for single ones.
+func (env variables) keepOtherEndpoints(p profiles, emulator *url.URL) {
 	setDefault := func(service, url string) {
 		name := endpointVariable + "_" + strings.ToUpper(service)
 		if env[name] == "" && url != "" {
 			env[name] = url
 		}
+	}
+
+	if emulator != nil {
+		for service, url := range p.serviceEndpoints() {
+			setDefault(service, url)
+		}
+		setDefault(directService, emulator.String())
+		return
 	}
 
 	for service, url := range p.serviceEndpoints() {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"net/url"
 	"os"
 	"slices"
 	"strings"
@@ -23,16 +24,16 @@ var hiddenPrefixes = []string{
 }
 
 // Environment returns the variables for a command that must call only the given server. It writes
-// the files that they refer to into the server's data directory.
-func Environment(inherited []string, server installation.Environment) ([]string, error) {
+// the files that they refer to into the server's data directory. emulator is nil without --forward.
+func Environment(inherited []string, server installation.Environment, emulator *url.URL) ([]string, error) {
 	shell := parseVariables(inherited)
 	profiles := readProfiles(shell)
 
 	env := maps.Clone(shell)
 	env.hideCredentials()
-	env.keepOtherEndpoints(profiles)
+	env.keepOtherEndpoints(profiles, emulator)
 	env.useServer(server)
-	env.bypassProxy(proxyException(server))
+	env.bypassProxy(proxyException(server, emulator))
 	env.passThroughRunners(server)
 
 	if err := env.replaceProfiles(profiles, server); err != nil {

@@ -11,6 +11,8 @@ import (
 	"keyward/internal/services/kms/keys"
 )
 
+const kmsSource = "kms.amazonaws.com"
+
 // keyMembers are the members of KMS's events that name a key.
 var keyMembers = []string{"keyId", "sourceKeyId", "destinationKeyId", "targetKeyId"}
 
@@ -24,7 +26,7 @@ type keyReference struct {
 // failedReferences returns the keys of a KMS request that may have failed because one is absent.
 func failedReferences(o wire.Outcome) []keyReference {
 	denied := fault.Is(o.Err, "AccessDeniedException")
-	if o.Event == nil || o.Event.Source != "kms.amazonaws.com" ||
+	if o.Event == nil || o.Event.Source != kmsSource ||
 		!denied && !fault.Is(o.Err, "NotFoundException") {
 		return nil
 	}

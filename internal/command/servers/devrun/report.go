@@ -25,12 +25,17 @@ The tests expect another emulator's port, and failed or skipped themselves. Add 
   Moto        --account 123456789012 --listen 127.0.0.1:5000 --credentials testing:testing
   local-kms   --region eu-west-2 --listen 127.0.0.1:8080
   If an init script creates their keys, run it first: keyward dev FLAGS -- sh -c './init.sh && COMMAND'
+  In that script, replace awslocal with aws.
 
 A runner removed the AWS_* variables, so the tests may have used your own AWS profile.
   Pass them on with sudo -E, bazel test --test_env=NAME, or docker run --network host --env NAME.
+  In tox, add AWS_* to pass_env. In Turborepo, add it to passThroughEnv.
 
 The results were cached, or the client is mocked or too old to read AWS_ENDPOINT_URL.
 `
+
+// noSuccess is for tests that skip themselves, or whose KMS client is mocked or has its own endpoint.
+const noSuccess = "keyward: no KMS request succeeded, so no key was tested."
 
 // Report returns what the user should know about a command that has exited, or "". It does not
 // repeat the command, which may contain a secret.
@@ -41,7 +46,7 @@ func (r *Requests) Report(failed bool) string {
 	if !r.run.received {
 		return noRequest
 	}
-	if !failed {
+	if !failed && r.run.usedKMS {
 		return ""
 	}
 
@@ -49,10 +54,17 @@ func (r *Requests) Report(failed bool) string {
 	for _, g := range r.groups() {
 		g.print(&text)
 	}
-	if text.Len() == 0 {
+
+	switch {
+	case failed && text.Len() > 0:
+		return "keyward: the command failed, and so did these requests.\n" + text.String()
+	case r.run.usedKMS:
 		return ""
+	case text.Len() > 0:
+		return noSuccess + " These requests failed.\n" + text.String()
+	default:
+		return noSuccess + "\n"
 	}
-	return "keyward: the command failed, and so did these requests.\n" + text.String()
 }
 
 // group lists failed requests that have the same remedy.
@@ -98,8 +110,21 @@ func (r *Requests) groups() []group {
 			"Encrypt them again. To keep them valid, use a key that has \"material\" in a --seed file.",
 		}},
 		{"Services and pages that keyward does not serve", r.run.unserved, []string{
-			"Start another emulator for them, such as moto_server -p 5001, and add:",
-			"  --forward http://127.0.0.1:5001",
+			"Start another emulator for them, with keyward's account:",
+			"  MOTO_ACCOUNT_ID=" + r.home.Account + " moto_server -p 5001",
+			"Then add: --forward http://127.0.0.1:5001",
+		}},
+		{"Keys that only the emulator has, for example from a CloudFormation stack", r.run.stackKeys, []string{
+			"keyward copies such a key only with its own policy. A user or role in that policy must exist in",
+			"keyward's IAM, so create it with the IAM API or a --seed file, even if the stack has it too.",
+		}},
+		{"Requests that the emulator rejected, because it may lack keyward's roles and keys", r.run.unshared, []string{
+			"IAM and KMS requests go only to keyward. Create the role at the emulator's own address too.",
+			"Define a key that both servers need in a CloudFormation stack.",
+		}},
+		{"AWS managed policies that keyward does not have", r.run.policies, []string{
+			"keyward has only those that concern its own services, and the emulator enforces none.",
+			"Omit the policy in tests, or create a customer managed policy in its place.",
 		}},
 		{"Requests that Moto's mock_aws did not intercept, because an endpoint is set", r.run.mocked, []string{
 			"To use keyward for KMS, IAM and STS, and the mock for other services, add these arguments:",
@@ -139,7 +164,8 @@ func (r *Requests) missingKeys(missing tally[keyReference]) group {
 
 	flags := append([]string{"--seed", "seed.yaml"}, r.scopeFlags(missing)...)
 	g.remedy = slices.Concat([]string{
-		"Run your init script first, or add " + terminal.Command(flags...) + " with this file:",
+		"Run your init script first, with aws in place of awslocal.",
+		"Or add " + terminal.Command(flags...) + " with this file:",
 		"  keys: # omit those that must not exist; asymmetric and HMAC keys need spec and usage",
 	}, slices.Compact(entries))
 	return g

@@ -11,6 +11,7 @@ import (
 	"keyward/internal/base/arn"
 	"keyward/internal/base/fault"
 	"keyward/internal/command/servers/devrun"
+	"keyward/internal/server"
 	"keyward/internal/services/kms/exception"
 	"keyward/internal/services/kms/keys"
 )
@@ -47,6 +48,8 @@ func denied(name string) wire.Outcome {
 }
 
 func createAlias(name string) wire.Outcome { return kmsCall(home, "aliasName", name, nil) }
+
+var success = createAlias("alias/other")
 
 func report(failed bool, outcomes ...wire.Outcome) string {
 	requests := devrun.NewRequests(home)
@@ -119,11 +122,36 @@ func TestReportOfFailure(t *testing.T) {
 		},
 		"other services": {
 			outcomes: []wire.Outcome{{Unserved: "sqs"}, {Mocked: "s3"}},
-			want:     []string{"1× sqs", "--forward", "1× s3", "FOOBARKEY"},
+			want:     []string{"1× sqs", "--forward", "MOTO_ACCOUNT_ID=111122223333", "1× s3", "FOOBARKEY"},
+		},
+		"a stack's key": {
+			outcomes: []wire.Outcome{kmsCall(home, "keyId", keyID,
+				fault.New("NotFoundException", "its role is missing").Because(server.ErrStackKey))},
+			want:    []string{"1× its role is missing", "CloudFormation"},
+			omitted: "id: " + keyID,
+		},
+		"the emulator lacks a role": {
+			outcomes: []wire.Outcome{{Event: &audit.Event{Name: "CreateRole"}}, {EmulatorError: "The role cannot be assumed"}},
+			want:     []string{"1× The role cannot be assumed", "own address"},
+		},
+		"the emulator lacks a key": {
+			outcomes: []wire.Outcome{{EmulatorError: "KMS key is not found"}, {EmulatorError: "no such bucket"}},
+			want:     []string{"1× KMS key is not found"},
+			omitted:  "bucket",
+		},
+		"no server has the role": {outcomes: []wire.Outcome{{EmulatorError: "The role cannot be assumed"}}},
+		"AWS managed policy": {
+			outcomes: []wire.Outcome{
+				kmsCall(home, "policyArn", "arn:aws:iam::aws:policy/AmazonS3FullAccess", fault.New("NoSuchEntity", "")),
+				kmsCall(home, "policyArn", "arn:aws:iam::aws:policy/ReadOnlyAccess", fault.New("NoSuchEntity", "no role")),
+			},
+			want:    []string{"1× arn:aws:iam::aws:policy/AmazonS3FullAccess"},
+			omitted: "ReadOnlyAccess",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got := report(true, c.outcomes...)
+			outcomes := append(c.outcomes, success)
+			got := report(true, outcomes...)
 			if (got == "") != (c.want == nil) || c.omitted != "" && strings.Contains(got, c.omitted) {
 				t.Errorf("got the report %q", got)
 			}
@@ -133,10 +161,23 @@ func TestReportOfFailure(t *testing.T) {
 				}
 			}
 
-			if passed := report(false, c.outcomes...); passed != "" {
+			if passed := report(false, outcomes...); passed != "" {
 				t.Errorf("a command that passed has the report %q", passed)
 			}
 		})
+	}
+}
+
+func TestReportWithoutKMS(t *testing.T) {
+	forwarded, otherService := wire.Outcome{}, wire.Outcome{Event: &audit.Event{Source: "sts.amazonaws.com"}}
+
+	for want, outcomes := range map[string][]wire.Outcome{
+		"no KMS request succeeded": {forwarded, otherService},
+		"1× alias/signing":         {forwarded, notFound(home, "alias/signing")},
+	} {
+		if got := report(false, outcomes...); !strings.Contains(got, want) {
+			t.Errorf("a command that passed has the report %q, without %q", got, want)
+		}
 	}
 }
 
@@ -163,7 +204,7 @@ func TestReportIsShort(t *testing.T) {
 			t.Errorf("%q is missing from %.2000q", want, got)
 		}
 	}
-	if lines := strings.Count(got, "\n"); lines > 45 {
+	if lines := strings.Count(got, "\n"); lines > 47 {
 		t.Errorf("the report has %d lines", lines)
 	}
 }

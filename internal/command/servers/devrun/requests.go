@@ -2,11 +2,16 @@ package devrun
 
 import (
 	"errors"
+	"regexp"
 	"slices"
+	"strings"
 	"sync"
 
 	"keyward/internal/api/wire"
 	"keyward/internal/base/arn"
+	"keyward/internal/base/fault"
+	"keyward/internal/server"
+	"keyward/internal/services/identity"
 	"keyward/internal/services/kms/keys"
 )
 
@@ -17,18 +22,23 @@ type Requests struct {
 
 	mu      sync.Mutex
 	created createdKeys
+	hasRole bool
 	run     *run // nil until Begin
 }
 
 // run has what the command's own requests have shown.
 type run struct {
 	received bool
+	usedKMS  bool // successfully
 
 	keys        tally[keyReference]
 	ciphertexts tally[string] // by operation
 	mocked      tally[string] // by service
 	unserved    tally[string]
 	rejected    tally[string]
+	stackKeys   tally[string] // these and the next are messages
+	unshared    tally[string]
+	policies    tally[string] // by ARN
 }
 
 // NewRequests returns a collector for a server with the given account and Region.
@@ -49,18 +59,28 @@ func (r *Requests) Add(o wire.Outcome) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
-	if o.Err == nil && o.Event != nil {
+	succeeded := o.Err == nil && o.Event != nil
+	if succeeded {
 		r.created.add(o.Event)
+		r.hasRole = r.hasRole || o.Event.Name == "CreateRole"
 	}
 	if r.run == nil {
 		return
 	}
 	r.run.received = true
+	r.run.usedKMS = r.run.usedKMS || succeeded && o.Event.Source == kmsSource
 
 	// A key in another account is denied, but no policy would help if it does not exist.
 	absent := slices.DeleteFunc(failedReferences(o), r.created.resolves)
 
 	switch {
+	case errors.Is(o.Err, server.ErrStackKey):
+		rejection, _ := fault.As(o.Err)
+		r.run.stackKeys.add(rejection.Message)
+	case r.needsOwnResource(o.EmulatorError):
+		r.run.unshared.add(o.EmulatorError)
+	case missingAWSPolicy(o) != "":
+		r.run.policies.add(missingAWSPolicy(o))
 	case len(absent) > 0:
 		for _, reference := range absent {
 			r.run.keys.add(reference)
@@ -74,6 +94,31 @@ func (r *Requests) Add(o wire.Outcome) {
 	case o.Rejection != "":
 		r.run.rejected.add(o.Rejection)
 	}
+}
+
+// An emulator's error often omits the name of the role or key that it lacks.
+var (
+	aboutRole = regexp.MustCompile(`(?i)\brole\b`)
+	aboutKey  = regexp.MustCompile(`(?i)kms`)
+)
+
+// needsOwnResource reports whether an emulator's error may be about a role or key of this server.
+func (r *Requests) needsOwnResource(message string) bool {
+	return r.hasRole && aboutRole.MatchString(message) || len(r.created) > 0 && aboutKey.MatchString(message)
+}
+
+// missingAWSPolicy returns the ARN of the AWS managed policy that an IAM request has not found, or "".
+func missingAWSPolicy(o wire.Outcome) string {
+	if !fault.Is(o.Err, "NoSuchEntity") || o.Event == nil {
+		return ""
+	}
+
+	for _, name := range requestTexts(o.Event, "policyArn", "permissionsBoundary") {
+		if strings.Contains(name, ":iam::aws:policy/") && identity.AWSPolicies[name] == nil {
+			return name
+		}
+	}
+	return ""
 }
 
 // maxTallied limits the memory of a tally, and the time to search it.

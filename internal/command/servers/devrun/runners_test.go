@@ -17,7 +17,7 @@ import (
 func commandVariable(t *testing.T, name string, shell ...string) string {
 	server := installation.Environment{Endpoint: "http://127.0.0.1:1", Data: t.TempDir()}
 
-	for _, variable := range must.Value(devrun.Environment(shell, server))(t) {
+	for _, variable := range must.Value(devrun.Environment(shell, server, nil))(t) {
 		if value, ok := strings.CutPrefix(variable, name+"="); ok {
 			return value
 		}

@@ -27,7 +27,7 @@ var disabled = []string{
 
 // Script returns the commands that connect bash, zsh or fish to a server. Scripts parse the lines
 // that begin with "export", so each of those sets one variable to a literal value.
-func Script(server installation.Environment) string {
+func Script(server installation.Environment, emulator *url.URL) string {
 	var text strings.Builder
 
 	// fish has no unset. Without -g, it would permanently delete the user's universal variables.
@@ -38,21 +38,31 @@ func Script(server installation.Environment) string {
 
 	// $no_proxy would fail under set -u, and fish has no ${no_proxy-}.
 	fmt.Fprintf(&text, `eval 'export no_proxy="%s,$(printenv no_proxy || printenv NO_PROXY)"'`+"\n",
-		proxyException(server))
+		proxyException(server, emulator))
 
 	for _, name := range disabled {
 		fmt.Fprintf(&text, "export %s='false'\n", name)
 	}
+	if emulator != nil {
+		fmt.Fprintf(&text, "export %s_%s='%s'\n", endpointVariable, directService, emulator)
+	}
 	return text.String() + server.Script()
 }
 
-// proxyException returns the server's entries for no_proxy.
-func proxyException(server installation.Environment) string {
+// proxyException returns the entries for no_proxy of the server and of its emulator, if it has one.
+func proxyException(server installation.Environment, emulator *url.URL) string {
 	endpoint, err := url.Parse(server.Endpoint)
 	if err != nil {
 		return "localhost"
 	}
 
+	if emulator != nil && emulator.Hostname() != endpoint.Hostname() {
+		return noProxyEntries(endpoint) + "," + noProxyEntries(emulator)
+	}
+	return noProxyEntries(endpoint)
+}
+
+func noProxyEntries(endpoint *url.URL) string {
 	host := endpoint.Hostname()
 	if strings.Contains(host, ":") { // Python compares IPv6 addresses with brackets, curl without
 		return host + ",[" + host + "]"
