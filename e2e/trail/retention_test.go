@@ -285,6 +285,13 @@ func (s *busySite) checkBackupLimit(trailOf func(*busySite) string) {
 	restored.sh("keyward admin trail verify")
 	restored.sh("keyward admin trail verify --trail " + trailOf(s) + " --to " + began.Add(4*day).Format(time.RFC3339))
 
+	// New nodes can write only the files of the restored events.
+	url, trails, seal := postgrestest.Database(s.t, ""), s.t.TempDir(), filepath.Join(s.dir, "nodes.key")
+	s.sh(fmt.Sprintf("keyward admin restore %s --passphrase-file paper --database %q --seal-key %s", limited, url, seal))
+	node := keywardtest.Nodes(s.t, url, 1, keywardtest.Options{Trails: trails, Seal: seal, Args: []string{"--dev"}})[0]
+	node.Shell(s.dir, `keyward admin trail deliver
+		keyward admin trail verify --database "$DATABASE" --seal-key "$SEAL_KEY" --trail `+trails+"/0", "")
+
 	s.restoreToHost(limited, "--without-events").requireShortHistory(began.Add(days * day))
 
 	if since := eventsSince(s.backUp("--event-days 30")); since.After(began) {
@@ -293,6 +300,42 @@ func (s *busySite) checkBackupLimit(trailOf func(*busySite) string) {
 	if since := eventsSince(s.backUp("--close")); !since.IsZero() {
 		s.t.Errorf("a move's backup begins at %v", since)
 	}
+}
+
+// TestLimitedBackupOfCorruptedEvents must not replace older backups, or clear the doctor's finding.
+func TestLimitedBackupOfCorruptedEvents(t *testing.T) {
+	t.Parallel()
+	const backUp = "keyward admin backup --passphrase-file paper --to ."
+
+	for name, damage := range map[string]func(s *busySite){
+		"old event": func(s *busySite) {
+			s.erasePage(`SELECT pageno FROM dbstat WHERE name = 'trail_segment' AND pagetype = 'leaf'
+				ORDER BY path LIMIT 1`)
+			s.Up()
+			s.sh(backUp + "; fails 75 " + backUp + " --event-days 90")
+		},
+		"index": func(s *busySite) {
+			s.erasePage(`SELECT rootpage FROM sqlite_schema WHERE name = 'trail_segment_age'`)
+			s.Up()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := startHost(t)
+			s.retention("--in-backups 1MB --yes")
+			s.passDays(5, 100)
+			s.Stop()
+
+			damage(s)
+			s.sh("fails 75 " + backUp + s.location)
+		})
+	}
+}
+
+// erasePage overwrites the database page whose number the query returns.
+func (s *busySite) erasePage(query string) {
+	const dd = "dd if=/dev/zero of=%s/keyward.db bs=4096 count=1 seek=%d conv=notrunc"
+	s.sh(fmt.Sprintf(dd, s.Data, s.number(query)-1))
 }
 
 // TestDoctorLimitsSlowBackups follows the doctor's repair. A real backup of this size takes hours.

@@ -104,6 +104,8 @@ type writer struct {
 
 	lendable []string // the cluster backups whose contents are not copied at first
 
+	onlyRecent bool // the older events are not even read
+
 	savedFiles  []auxiliaryFile
 	earlierLogs []auxiliaryFile // the HSM audit logs that restores have left
 	// clustersFailed is set if the copy has only the cluster backups that existed before.
@@ -425,7 +427,11 @@ func (w *writer) copyDatabase(ctx context.Context, seals *rootkey.Seals) (*rootk
 // before its record: so they have the material of every key in the copy.
 func (w *writer) copyWithClusters(ctx context.Context) (err error) {
 	w.Progress("copying the database", 0)
-	w.Damage, err = w.database.Copy(ctx, w.copyPath(), w.EventsSince, w.lendable...)
+	if w.onlyRecent {
+		w.Damage, err = w.database.CopyRecent(ctx, w.copyPath(), w.EventsSince)
+	} else {
+		w.Damage, err = w.database.Copy(ctx, w.copyPath(), w.EventsSince, w.lendable...)
+	}
 	if err != nil {
 		return err
 	}

@@ -21,6 +21,8 @@ type database interface {
 	// Copy writes a consistent copy to a new file, without older and damaged events, and without the
 	// contents of the omitted cluster backups.
 	Copy(ctx context.Context, to string, eventsSince time.Time, omitted ...string) (salvage.Damage, error)
+	// CopyRecent is like Copy, but does not read the older events.
+	CopyRecent(ctx context.Context, to string, eventsSince time.Time) (salvage.Damage, error)
 	// renew updates the copy at path, like sqlite.Renew.
 	renew(ctx context.Context, path string, backups, omitted []string) (stale bool, err error)
 	// addContents adds the contents of some of the omitted cluster backups after all.
@@ -41,6 +43,10 @@ func (s sqliteDatabase) Fitting(ctx context.Context, size int64) (time.Time, err
 
 func (s sqliteDatabase) Copy(ctx context.Context, to string, eventsSince time.Time, omitted ...string) (salvage.Damage, error) {
 	return sqlite.Copy(ctx, s.Path(installation.SQLiteFile), to, eventsSince, omitted...)
+}
+
+func (s sqliteDatabase) CopyRecent(ctx context.Context, to string, eventsSince time.Time) (salvage.Damage, error) {
+	return sqlite.CopyRecent(ctx, s.Path(installation.SQLiteFile), to, eventsSince)
 }
 
 func (s sqliteDatabase) renew(ctx context.Context, path string, backups, _ []string) (bool, error) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"keyward/internal/base/rootkey"
@@ -20,28 +21,32 @@ func (w *writer) limitEvents(ctx context.Context, root *rootkey.Ring) {
 	}
 
 	var limits cloudtrail.Limits
+	var damaged bool
 	err := inspect(ctx, w.Config, func(i *installation.Installation) (err error) {
+		damaged = i.HasDamage(ctx)
 		limits, err = cloudtrail.ReadLimits(ctx, i.DB, root)
 		return err
 	})
-	if err != nil {
-		w.Warnings = append(w.Warnings, fmt.Errorf("including all audit events: %w; "+
-			"check keyward admin trail retention", err))
+
+	var since time.Time
+	if err == nil && limits.BackupSize > 0 {
+		since, err = w.database.Fitting(ctx, limits.BackupSize)
 	}
-	if limits.BackupSize == 0 {
+	if err != nil { // the copy then reports any damage
+		w.Warnings = append(w.Warnings, fmt.Errorf("including all audit events, "+
+			"because their size limit cannot be applied: %w", err))
 		return
 	}
 
-	w.record.Limited = true
-	if w.EventsSince, err = w.database.Fitting(ctx, limits.BackupSize); err != nil {
-		w.EventsSince = time.Now()
-		w.Warnings = append(w.Warnings, fmt.Errorf("leaving out all audit events, "+
-			"because their size cannot be measured: %w", err))
-	}
+	// A complete backup clears the doctor's finding, so it must look at everything while there is one.
+	w.EventsSince = since
+	w.record.Limited = !since.IsZero()
+	w.onlyRecent = w.record.Limited && !damaged
 }
 
-// missingEvents returns the time before which the backup has supplied no events, or zero.
-func (a *archive) missingEvents(withoutEvents bool, now time.Time) time.Time {
+// missingEvents returns the time before which the backup has supplied no events, or zero. end is
+// after all events of the original.
+func (a *archive) missingEvents(withoutEvents bool, end time.Time) time.Time {
 	since := a.record.EventsSince
 	if a.history != nil {
 		since = a.history.Since
@@ -49,26 +54,34 @@ func (a *archive) missingEvents(withoutEvents bool, now time.Time) time.Time {
 
 	skipped := withoutEvents && a.record.Name != "" // before 0.4.0, events were among the keys
 	unlent := a.record.isContinuous() && (a.history == nil || a.history.File == "")
-	if skipped || unlent || since.After(now) {
-		return now
+	if skipped || unlent || since.After(end) {
+		return end
 	}
 	return since
 }
 
 // noteMissingEvents keeps a restored installation from taking its short history for the whole.
 func (t target) noteMissingEvents(ctx context.Context, i *installation.Installation, from *archive) error {
-	before := from.missingEvents(t.WithoutEvents, i.ByOwnClock(ctx, time.Now()))
-	if before.IsZero() {
-		return nil
+	now := i.ByOwnClock(ctx, time.Now())
+	trail := cloudtrail.New(cloudtrail.Config{
+		Store: i.DB.Trail(), Sealer: i.Root, Now: func() time.Time { return now }, Log: slog.New(slog.DiscardHandler),
+	})
+	extent, _, err := trail.Extent(ctx)
+	if err != nil {
+		return err
 	}
 
-	trail := cloudtrail.New(cloudtrail.Config{
-		Store: i.DB.Trail(), Sealer: i.Root, Now: time.Now, Log: slog.New(slog.DiscardHandler),
-	})
-	if err := trail.NoteMissing(ctx, before); err != nil {
-		return fmt.Errorf("recording that the audit log begins at %s: %w", before.UTC().Format(minuteLayout), err)
+	// This host's clock may be ahead, and the boundary never moves back.
+	end := slices.MaxFunc([]time.Time{i.ByOwnClock(ctx, from.made), extent.LastFile}, time.Time.Compare)
+	end = slices.MinFunc([]time.Time{end.Add(time.Second), now}, time.Time.Compare)
+
+	if before := from.missingEvents(t.WithoutEvents, end); !before.IsZero() {
+		err = trail.NoteMissing(ctx, before)
 	}
-	return nil
+	if err == nil && t.nodes {
+		err = trail.NoteAbsentFiles(ctx)
+	}
+	return err
 }
 
 // EventsFile returns the file that probably supplies the events of a restore, and its size. It

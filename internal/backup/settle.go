@@ -123,7 +123,7 @@ func (t target) settle(ctx context.Context, i *installation.Installation, from *
 		return made, err
 	}
 	if err := t.noteMissingEvents(ctx, i, from); err != nil {
-		made.Warnings = append(made.Warnings, err)
+		made.Warnings = append(made.Warnings, fmt.Errorf("recording when the restored audit log begins: %w", err))
 	}
 	mark, err := os.ReadFile(t.dir.Path(installation.RestoringFile))
 	if err != nil {

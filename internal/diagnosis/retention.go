@@ -102,7 +102,7 @@ func (f RetentionFacts) StopGrowth() string {
 func ExamineRetention(f RetentionFacts, last *LastFile) (all []Check) {
 	if f.Ignored != "" {
 		all = append(all, atRisk(CheckRetention,
-			"The audit log's retention limits are not trusted, so the database and the backups keep all events.",
+			"The audit log's retention limits are not trusted, so the database keeps events for 90 days.",
 			Step{
 				Purpose: "Find out who has written to the database, unless it was restored: " + f.Ignored + ".",
 			}, Step{

@@ -78,6 +78,12 @@ func (b backups) NoteDamage(ctx context.Context, event *audit.Event, d *diagnosi
 	return b.DB.ChangeSetting(ctx, event, damageSetting, text)
 }
 
+// HasDamage reports whether a backup may have found damage that no later one has cleared.
+func (i *Installation) HasDamage(ctx context.Context) bool {
+	_, err := i.DB.Setting(ctx, damageSetting)
+	return !errors.Is(err, fault.ErrNotFound)
+}
+
 // LastFile describes the file of the last backup or restore. It returns nil if there is none, or if backups are made elsewhere.
 func (i *Installation) LastFile(ctx context.Context) (*diagnosis.LastFile, error) {
 	text, err := i.DB.Setting(ctx, lastBackupSetting)

@@ -24,9 +24,8 @@ type GetTrailRetentionOutput struct {
 	ChangedTime *time.Time // nil if no limit was ever set
 	Ignored     *string    // why the stored limits do not apply
 
-	Time          time.Time
-	OldestEvent   *time.Time // in the database
-	CompleteSince *time.Time // nil if it is unknown
+	Time        time.Time
+	OldestEvent *time.Time // in the database
 
 	WritesLogFiles bool
 	LosesEvents    bool   // an operator has accepted that events expire without a log file
@@ -80,7 +79,6 @@ func (s *InstallationService) getTrailRetention(
 		return nil, err
 	}
 	out.OldestEvent = optionalTime(extent.Oldest)
-	out.CompleteSince = completeSince(ctx, s.Trail)
 	out.WritesLogFiles = writesFiles
 	out.LosesEvents = limits.AcceptsLoss(extent)
 	if days, known := s.Trail.FileDays(); known {

@@ -31,7 +31,8 @@ func OfferWithoutEvents(ctx context.Context, env cli.Env, from *backup.Restorati
 
 	_, _ = fmt.Fprintf(env.Stderr, "This restore takes %s, because the backup has %s, mostly of audit events. "+
 		"No key works until it has finished.\n"+
-		"With --without-events, it skips them. To read them later, keep the file and restore it elsewhere:\n  %s\n",
+		"With --without-events, it skips them and the HSM audit logs. To read them later, "+
+		"keep the file and restore it elsewhere:\n  %s\n",
 		diagnosis.About(took), diagnosis.Size(size),
 		terminal.Command("keyward", "admin", "restore", file, "--data")+" DIR # writes the log files to DIR/trail")
 

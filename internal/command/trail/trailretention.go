@@ -90,6 +90,10 @@ func (c *trailRetention) Run(ctx context.Context, env target.Env) error {
 		return current.print(env)
 	}
 
+	if current.Ignored != nil && (c.Days == nil || c.InBackups == nil) {
+		return cli.Hinted(errors.New(*current.Ignored), "set both limits again, with --days N and --in-backups SIZE")
+	}
+
 	planned := c.applyTo(current)
 	if err := c.confirm(ctx, env, planned.losses(current)); err != nil {
 		return err

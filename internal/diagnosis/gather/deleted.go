@@ -111,7 +111,7 @@ func (g *gatherer) deleted(ctx context.Context, scope arn.Scope, named []string)
 	}
 	if n := len(deleted) - len(recorded); n > 0 && unknown == nil {
 		unknown = &diagnosis.Missing{Why: fmt.Sprintf("%d of them are unknown to KMS, but the audit log shows no "+
-			"deletion. If the database was restored from an older copy, these keys may still be needed", n)}
+			"deletion. It may be older than the audit log. If the database was restored from an older copy, these keys may still be needed", n)}
 	}
 	return recorded, unknown
 }

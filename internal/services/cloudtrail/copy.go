@@ -24,6 +24,10 @@ var errOtherContent = errors.New("the database no longer has the events as they 
 // copyFiles writes the files of other nodes that the directory lacks. It skips files whose events may be
 // pruned. It also notes when any node last delivered log files.
 func (s *Service) copyFiles(ctx context.Context) error {
+	if err := s.beginDirectory(ctx); err != nil {
+		return err
+	}
+
 	now := s.config.Now()
 	v, _ := s.verifier(ctx) // after an error, the next comparison removes the files
 	if v.mayRemove {
@@ -63,7 +67,8 @@ func (s *Service) copyFiles(ctx context.Context) error {
 		}
 	}
 	if elsewhere > 0 {
-		s.config.Log.Warn("this node lacks audit log files whose events have left the database: copy them from another node",
+		s.config.Log.Warn("this node lacks audit log files whose events have left the database: "+
+			"copy them from another node or from your archive",
 			"files", elsewhere, "before", v.boundary)
 	}
 	s.copied, s.compared = complete, now

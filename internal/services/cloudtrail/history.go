@@ -2,6 +2,7 @@ package cloudtrail
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/binary"
@@ -166,8 +167,22 @@ func (s *Service) CompleteSince(ctx context.Context) (time.Time, error) {
 	}
 	_ = json.Unmarshal(text, &record) // it needs no signature, because it can only shorten the time that counts as complete
 
-	boundary, unread := s.claimedBoundary(ctx)
-	return later(since, later(record.Removed.Before, boundary)), errors.Join(err, unread)
+	expired, unread := s.expiredUntil(ctx)
+	return later(since, later(record.Removed.Before, expired)), errors.Join(err, unread)
+}
+
+// expiredUntil is the boundary. If that is deleted or corrupted, the remaining rows decide.
+func (s *Service) expiredUntil(ctx context.Context) (time.Time, error) {
+	extent, err := s.config.Store.Extent(ctx)
+	if err != nil {
+		return time.Time{}, err
+	}
+
+	boundary, err := s.claimedBoundary(ctx)
+	if errors.Is(err, fault.ErrNoProof) {
+		return cmp.Or(extent.Oldest, s.config.Now()), nil
+	}
+	return later(boundary, extent.Gone), err
 }
 
 // indexAtOnce is the number of segments that indexEarlier reads at once.

@@ -325,6 +325,15 @@ func TestTheBoundaryHidesNoDeletedEvent(t *testing.T) {
 	}
 }
 
+func TestShortHistoryWithoutItsBoundary(t *testing.T) {
+	w := newShortWorld(t)
+	w.execute(`DELETE FROM setting WHERE name = '` + boundarySetting + `'`)
+
+	if since := w.completeSince(); since.Before(w.now.Add(-4 * day)) {
+		t.Errorf("the history claims to be complete since %v", since)
+	}
+}
+
 func TestExpiredFilesAreStillVerified(t *testing.T) {
 	w := newShortWorld(t)
 	logs := slices.DeleteFunc(w.files(), func(path string) bool { return !strings.Contains(path, "/CloudTrail/") })

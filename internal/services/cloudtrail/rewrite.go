@@ -3,9 +3,13 @@ package cloudtrail
 import (
 	"context"
 	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"time"
 
 	"keyward/internal/base/durable"
+	"keyward/internal/base/fault"
 )
 
 // Rewrite fills an empty directory with the files that the database lists as delivered, for an installation that was restored from a backup.
@@ -57,10 +61,7 @@ func (s *Service) Rewrite(ctx context.Context) (missing int, err error) {
 	err = each(Digest, func(f *File) error {
 		switch {
 		case r.covers(f):
-			logs, err := s.config.Store.Listed(ctx, f)
-			r.remove(f, logs)
-			r.Last = f.Path
-			return err
+			return s.addIfCovered(ctx, &r, f)
 		case f.Written:
 			return s.writeFile(ctx, f)
 		default:
@@ -87,4 +88,71 @@ func (s *Service) rewriteLog(ctx context.Context, f *File, v *verifier) (pruned,
 		return true, false, nil
 	}
 	return false, !some, s.writeFile(ctx, f)
+}
+
+// absentSetting has the record of removed files with which a node begins an empty directory.
+const absentSetting = "trail absent files"
+
+// NoteAbsentFiles is for a restore to nodes, which write their files themselves. It prepares the
+// record that Rewrite would leave about the files whose events are gone.
+func (s *Service) NoteAbsentFiles(ctx context.Context) error {
+	since, err := s.CompleteSince(ctx)
+	if err != nil {
+		return err
+	}
+
+	r := Removed{Restored: true}
+	err = s.config.Store.Files(ctx, 0, func(f *File) error {
+		if f.Kind == Log && f.Newest.Before(since) {
+			r.Until = max(r.Until, f.Digest)
+		}
+		return nil
+	})
+	if err != nil || r.Until == 0 {
+		return err
+	}
+
+	if err := s.config.Store.Files(ctx, 0, func(f *File) error { return s.addIfCovered(ctx, &r, f) }); err != nil {
+		return err
+	}
+	r.Removing = nil // a directory may get these files from an archive
+
+	text, err := s.signRemoval(ctx, r)
+	if err != nil {
+		return err
+	}
+	return s.config.Store.PutSetting(ctx, absentSetting, text)
+}
+
+// addIfCovered adds a digest with its log files to a record that covers it.
+func (s *Service) addIfCovered(ctx context.Context, r *Removed, digest *File) error {
+	if digest.Kind != Digest || !r.covers(digest) {
+		return nil
+	}
+
+	logs, err := s.config.Store.Listed(ctx, digest)
+	r.remove(digest, logs)
+	r.Last = digest.Path
+	return err
+}
+
+// beginDirectory gives an empty directory the record of NoteAbsentFiles, if there is one.
+func (s *Service) beginDirectory(ctx context.Context) error {
+	for _, name := range []string{"AWSLogs", removedName} {
+		if _, err := os.Stat(filepath.Join(s.config.Dir, name)); !errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+	}
+
+	text, err := s.config.Store.Setting(ctx, absentSetting)
+	if errors.Is(err, fault.ErrNotFound) {
+		return nil
+	}
+	if err != nil {
+		return fault.UnlessNoProof(err)
+	}
+	if err := durable.Mkdir(s.config.Dir); err != nil {
+		return err
+	}
+	return durable.WriteFile(filepath.Join(s.config.Dir, removedName), text)
 }

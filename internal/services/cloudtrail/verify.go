@@ -435,8 +435,9 @@ func (v *verifier) verifyKnown(ctx context.Context) error {
 			v.addFinding(path, "added: the database has no record of this file")
 		}
 	}
+	mayBeRepaired := len(v.report.Repairs) > 0 || !v.To.IsZero() // a repair removes corrupted rows
 	for path, span := range v.spans {
-		hidden := v.known[path] == nil && v.known[span.digest] != nil && len(v.report.Repairs) == 0
+		hidden := v.known[path] == nil && v.known[span.digest] != nil && !mayBeRepaired
 		if hidden && !seen[path] && !span.oldest.Before(v.Now.Add(-Retention)) {
 			v.addFinding(path, "deleted: the database has no record of this file or its events")
 		}

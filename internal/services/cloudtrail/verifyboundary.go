@@ -35,7 +35,8 @@ func (v *verifier) spanOf(f *File) eventSpan {
 func (v *verifier) readBoundary(ctx context.Context) (err error) {
 	v.boundary, err = readBoundary(ctx, v.Store, v.Keys)
 	if errors.Is(err, errBadSignature) {
-		v.addFinding("", "forged: the database's record of expired events has no valid signature")
+		v.addFinding("", "forged or corrupted: the setting %q has no valid signature; "+
+			"keyward admin records check prints the repair", boundarySetting)
 		return nil
 	}
 	return fault.UnlessNoProof(err)

@@ -10,6 +10,7 @@ import (
 type Extent struct {
 	Oldest   time.Time // of the events in the database
 	LastFile time.Time // when a process last delivered a file
+	Gone     time.Time // the last event of the log file before those whose events are in the database
 }
 
 // Volume is an amount of events.

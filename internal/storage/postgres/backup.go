@@ -26,8 +26,13 @@ var ErrOtherRelease = errors.New("another version of keyward uses the database")
 // Copy writes a consistent copy to a new SQLite file. It leaves out damaged events, those before since, and the
 // contents of the omitted cluster backups.
 func (s Source) Copy(ctx context.Context, to string, since time.Time, omitted ...string) (salvage.Damage, error) {
-	return salvage.CopyRecent(ctx, since, func(quick bool) (salvage.Damage, error) {
-		return s.copySince(ctx, to, since, omitted, quick)
+	return s.copySince(ctx, to, since, omitted, false)
+}
+
+// CopyRecent is like Copy, but does not look for damage among the events that it leaves out.
+func (s Source) CopyRecent(ctx context.Context, to string, since time.Time) (salvage.Damage, error) {
+	return salvage.CopyRecent(ctx, func(quick bool) (salvage.Damage, error) {
+		return s.copySince(ctx, to, since, nil, quick)
 	})
 }
 

@@ -15,12 +15,10 @@ import (
 // therefore begins with a quick attempt, which finds them through the indexes and tolerates nothing.
 
 // CopyRecent calls attempt, and repeats it thoroughly if the quick one meets any damage or error.
-func CopyRecent(ctx context.Context, since time.Time, attempt func(quick bool) (Damage, error)) (Damage, error) {
-	if !since.IsZero() && !since.Equal(NoEvents) {
-		damage, err := attempt(true)
-		if err == nil && len(damage.Tables) == 0 || ctx.Err() != nil {
-			return damage, err
-		}
+func CopyRecent(ctx context.Context, attempt func(quick bool) (Damage, error)) (Damage, error) {
+	damage, err := attempt(true)
+	if err == nil && len(damage.Tables) == 0 || ctx.Err() != nil {
+		return damage, err
 	}
 	return attempt(false)
 }

@@ -20,8 +20,14 @@ import (
 // Copy writes a consistent copy of the database at from, which another process may use, to a new file. It leaves out damaged events,
 // those before since, and the contents of the omitted cluster backups.
 func Copy(ctx context.Context, from, to string, since time.Time, omitted ...string) (salvage.Damage, error) {
-	return salvage.CopyRecent(ctx, since, func(quick bool) (salvage.Damage, error) {
-		c := copier{since: since, omitted: omitted, quick: quick}
+	c := copier{since: since, omitted: omitted}
+	return c.copy(ctx, from, to)
+}
+
+// CopyRecent is like Copy, but does not look for damage among the events that it leaves out.
+func CopyRecent(ctx context.Context, from, to string, since time.Time) (salvage.Damage, error) {
+	return salvage.CopyRecent(ctx, func(quick bool) (salvage.Damage, error) {
+		c := copier{since: since, quick: quick}
 		return c.copy(ctx, from, to)
 	})
 }

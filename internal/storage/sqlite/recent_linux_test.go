@@ -31,13 +31,13 @@ func TestCopyOfRecentEventsSkipsTheHistory(t *testing.T) {
 		t.Errorf("%d segments of 3,000 bytes fit into 100,000", kept)
 	}
 	size := must.Value(sqlite.Size(t.Context(), origin, whole, time.Now()))(t)
-	damage := must.Value(sqlite.Copy(t.Context(), origin, filepath.Join(t.TempDir(), "copy.db"), time.Now()))(t)
+	damage := must.Value(sqlite.CopyRecent(t.Context(), origin, filepath.Join(t.TempDir(), "copy.db"), time.Now()))(t)
 
 	if read := bytesRead() - before; read > 2<<20 || size > 2<<20 || len(damage.Tables) > 0 {
 		t.Errorf("read %d bytes, reserved %d, and found damage in %v", read, size, damage.Tables)
 	}
 
-	damage = must.Value(sqlite.Copy(t.Context(), origin, filepath.Join(t.TempDir(), "copy.db"), since))(t)
+	damage = must.Value(sqlite.CopyRecent(t.Context(), origin, filepath.Join(t.TempDir(), "copy.db"), since))(t)
 	if len(damage.Missing) == 0 {
 		t.Error("the copy did not report the damage among the recent events")
 	}

@@ -21,12 +21,15 @@ func (t Trail) Archived(
 	return queryAll(ctx, t.read, scanFound, archivedSegments, millis(before), undelivered, limit)
 }
 
-// Extent implements cloudtrail.Store.
+// Extent implements cloudtrail.Store. With the concatenation, databases use the primary key.
 func (t Trail) Extent(ctx context.Context) (e cloudtrail.Extent, err error) {
 	const query = `SELECT coalesce((SELECT first_ms FROM trail_segment ORDER BY last_ms LIMIT 1), 0),
-		coalesce((SELECT end_ms FROM trail_file ORDER BY seq DESC LIMIT 1), 0)`
+		coalesce((SELECT end_ms FROM trail_file ORDER BY seq DESC LIMIT 1), 0),
+		coalesce((SELECT newest_ms FROM trail_file WHERE kind || '' = 'log' AND written = 1
+			AND seq < coalesce((SELECT min(file) FROM trail_segment WHERE file > 0), 9223372036854775807)
+			ORDER BY seq DESC LIMIT 1), 0)`
 
-	err = t.read.QueryRowContext(ctx, query).Scan(asMillis(&e.Oldest), asMillis(&e.LastFile))
+	err = t.read.QueryRowContext(ctx, query).Scan(asMillis(&e.Oldest), asMillis(&e.LastFile), asMillis(&e.Gone))
 	return e, err
 }
 
