@@ -15,8 +15,7 @@ test('a new colleague, from nothing to her first Encrypt, and who used the key y
   await open('users')
   await press('Invite a colleague')
   await page.getByLabel('User name').fill('alice')
-  await tick('Specific keys', 'radio')
-  await tick('Select shop')
+  await tick('Select shop') // no key is allowed by default
   await press('Create invitation')
   await page.getByText('Anyone with this link can sign in as alice').waitFor()
   const link = await section('Link').locator('pre').innerText()
@@ -60,6 +59,7 @@ test('a new colleague, from nothing to her first Encrypt, and who used the key y
 test('an invitation whose acceptance was interrupted', async () => {
   await open('invite')
   await page.getByLabel('User name').fill('bob')
+  await tick('All keys', 'radio')
   await press('Create invitation')
   await page.getByText('Anyone with this link can sign in as bob').waitFor()
   const link = await section('Link').locator('pre').innerText()

@@ -48,7 +48,6 @@ test('an invitation for a key beyond the first page', async () => {
   await page.getByRole('row', { name: third }).waitFor()
 
   await open('invite')
-  await tick('Specific keys', 'radio')
   await page.getByText('2 of 4 keys are shown').waitFor()
   await page.getByLabel('User name').fill('alice')
   for (const name of ['app/other', 'app/c']) {

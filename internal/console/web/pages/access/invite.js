@@ -25,7 +25,7 @@ import { userName } from './users.js'
 export function Invite() {
   const [name, setName] = useState('')
   const [task, setTask] = useState(/** @type {Task} */ ('use'))
-  const [all, setAll] = useState(true)
+  const [all, setAll] = useState(false)
   const [keys, setKeys] = useState(/** @type {Set<string>} */ (new Set()))
   const [origin, setOrigin] = useState(location.origin)
   const [invitation, setInvitation] = useState(/** @type {Invitation | null} */ (null))
@@ -64,8 +64,8 @@ export function Invite() {
         ]} />
         ${task === 'use' && html`
           <${Choices} legend="Keys" value=${String(all)} onInput=${(/** @type {string} */ value) => setAll(value === 'true')} options=${[
-            { value: 'true', text: 'All keys', hint: 'Includes future keys. The key policy must enable IAM policies, as the default key policy does.' },
-            { value: 'false', text: 'Specific keys' },
+            { value: 'false', text: 'Specific keys', hint: 'The key policy must enable IAM policies, as the default key policy does.' },
+            { value: 'true', text: 'All keys', hint: 'Can decrypt with every key whose policy enables IAM policies, in all Regions, including future keys.' },
           ]} />`}
         ${only && html`<${KeyPicker} selected=${keys} onSelect=${setKeys} />`}
         <${TextField} label="keyward URL" value=${origin} onInput=${setOrigin} required
