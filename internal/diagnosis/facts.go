@@ -174,7 +174,7 @@ type Store struct {
 
 // Key is the KMS key that a diagnosis is about.
 type Key struct {
-	Name     string // as given
+	Name     string // for messages
 	Metadata kmstypes.KeyMetadata
 	Read     time.Time
 	// Changes are the successful StateChanges of a Withdrawn key, or the repairs of another key's store, newest first.

@@ -53,6 +53,7 @@ func (s *PeopleService) explainPermission(ctx context.Context, c *operation.Call
 	if err == nil && key.Account != c.Caller.Account && !s.mayUse(c, operation.Resource{ARN: *in.PrincipalArn, Owner: p.Account}) {
 		return out, nil // the policies and grants of another account's key are not for its users to read
 	}
+	out.KeyArn = operation.Optional(d.KeyARN)
 	out.Warnings = d.Findings
 	out.Reason, out.By = operation.Optional(string(d.Reason)), operation.Optional(d.By.String())
 	if d.Through.Kind != "" || d.Through.Grant != "" {

@@ -15,6 +15,7 @@ type AcceptExternalKeyInput struct {
 
 // AcceptExternalKeyOutput names the external key.
 type AcceptExternalKeyOutput struct {
+	KeyArn   *string
 	XksKeyId *string
 	Changed  *bool // false if the external key had not been replaced
 }
@@ -31,5 +32,5 @@ func (s *KeyService) acceptExternalKey(ctx context.Context, c *operation.Call, i
 		return nil, fault.New("ValidationException", "%s is not in an external key store.", k.ARN)
 	}
 	changed, err := s.Stores.AcceptKey(ctx, c, k.Key)
-	return &AcceptExternalKeyOutput{new(k.XksKeyID()), &changed}, err
+	return &AcceptExternalKeyOutput{&k.ARN, new(k.XksKeyID()), &changed}, err
 }

@@ -180,6 +180,7 @@ type ExplainPermissionOutput struct {
 	Through *string // the part of the key's policy that left the decision to IAM policies
 	Message *string // what a caller would read
 
+	KeyArn       *string  // the target of an alias; nil if the caller may not read about the key
 	Organization *string  // the path of the principal's account in its organization
 	Warnings     []string // what can never match in the policies that decided
 }

@@ -127,7 +127,7 @@ func printAnswer(w io.Writer, answer *operator.ExplainPermissionOutput) error {
 	}
 	lines := []line{
 		{"decision", &verdict}, {"reason", answer.Reason}, {"by", answer.By}, {"through", answer.Through},
-		{"org", answer.Organization}, {"message", answer.Message},
+		{"org", answer.Organization}, {"message", answer.Message}, {"key", answer.KeyArn},
 	}
 	for i := range answer.Warnings {
 		lines = append(lines, line{"warning", &answer.Warnings[i]})

@@ -23,6 +23,7 @@ import (
 
 	"keyward/internal/api/loginsession"
 	"keyward/internal/base/delay"
+	"keyward/internal/base/terminal"
 )
 
 // Load is the configuration of a load.
@@ -31,6 +32,7 @@ type Load struct {
 	Clients int           // concurrent calls, 1 to MaxClients
 	For     time.Duration // duration of the load
 	Out     io.Writer     // receives a line per second, and a summary
+	Notes   io.Writer     // receives the key's ARN; may be nil
 }
 
 // MaxClients limits Load.Clients, each of which uses a connection.
@@ -102,6 +104,9 @@ func (l Load) work(ctx context.Context, client *kms.Client, plaintext []byte, se
 			delay.Sleep(ctx, retryDelay)
 			continue
 		}
+		if l.Notes != nil {
+			seen.firstReply.Do(func() { _, _ = fmt.Fprintln(l.Notes, "KMS key:", terminal.Visible(aws.ToString(sealed.KeyId))) })
+		}
 		seen.time(ctx, func() error {
 			opened, err := client.Decrypt(ctx, &kms.DecryptInput{CiphertextBlob: sealed.CiphertextBlob})
 			if err == nil && !bytes.Equal(opened.Plaintext, plaintext) {
@@ -138,6 +143,8 @@ func (l Load) report(seen *tally, done <-chan struct{}, end func()) (failed erro
 
 // tally collects the outcomes of the current second and of the whole load.
 type tally struct {
+	firstReply sync.Once
+
 	mu       sync.Mutex // guards now and all
 	now, all outcomes
 }

@@ -23,5 +23,5 @@ func (*Command) Help() string {
 
 // Run encrypts and decrypts with the endpoint and credentials of the environment.
 func (c *Command) Run(ctx context.Context, env cli.Env) error {
-	return Load{KeyID: c.KeyID, Clients: c.Clients, For: c.For, Out: env.Stdout}.Run(ctx)
+	return Load{KeyID: c.KeyID, Clients: c.Clients, For: c.For, Out: env.Stdout, Notes: env.Stderr}.Run(ctx)
 }

@@ -139,6 +139,7 @@ type Connection struct {
 	Local         installation.Environment // the content of DIR/env; empty if the file is missing
 	administrator bool                     // requests are signed with the key in DIR/env
 	Shell         aws.CredentialsProvider  // the shell's credentials; nil if they are for another endpoint
+	shellRegion   string                   // empty unless the shell names this endpoint
 	NoKey         error                    // why there are no credentials, or nil
 	service       *systemd.Service         // nil unless the installation is the installed service
 	localURL      string                   // of the health checks, unless they are at the endpoint
@@ -178,7 +179,7 @@ func (f InstallationFlags) FindHealth(env Env) (*Connection, error) {
 }
 
 // connect uses the endpoint of --data if the flag is given, else the shell's, as for the AWS CLI, else that of the data folder. The
-// shell's credentials sign only for the shell's endpoint. Without one they are for AWS, and the key in DIR/env signs.
+// shell's credentials and Region apply only to the shell's endpoint. Without one they are for AWS, and those in DIR/env apply.
 func (shellTarget) connect(ctx context.Context, env Env, f InstallationFlags) (*Connection, error) {
 	i := &Connection{Dir: f.Dir(env), administrator: true}
 	var missing error
@@ -208,6 +209,7 @@ func (shellTarget) connect(ctx context.Context, env Env, f InstallationFlags) (*
 	}
 	if named == endpoint {
 		i.Shell = shell.Credentials
+		i.shellRegion = shell.Region
 	}
 	if f.Data == "" && named != "" {
 		key, err := shell.Credentials.Retrieve(ctx)
@@ -242,7 +244,7 @@ func (shellTarget) connect(ctx context.Context, env Env, f InstallationFlags) (*
 
 // signAsAdministrator lets the key in DIR/env sign all requests. If the file has none, the shell's credentials stay, if they are for this endpoint.
 func (i *Connection) signAsAdministrator(ctx context.Context) {
-	i.Config.Region = i.Local.Region
+	i.Config.Region = cmp.Or(i.shellRegion, i.Local.Region)
 	if i.Local.AccessKeyID != "" {
 		i.Config.Credentials = credentials.NewStaticCredentialsProvider(i.Local.AccessKeyID, string(i.Local.SecretKey.Expose()), "")
 		return

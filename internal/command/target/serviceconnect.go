@@ -39,6 +39,9 @@ func (t *serviceTarget) chooseCredentials(ctx context.Context, line CommandLine,
 		i, err := flags.Connect(ctx, env.With(cli.DataVariable, t.Data()))
 		keyless := err == nil && i.NoKey != nil && env.Getenv("AWS_PROFILE") == ""
 		t.asOwner = keyless && t.Serves(*i.Config.BaseEndpoint)
+		if t.asOwner {
+			t.region = cmp.Or(t.region, i.shellRegion) // from a profile, for example
+		}
 
 		if t.dropsRoot(line) {
 			t.chosen = func() (*Connection, error) { return i, err }

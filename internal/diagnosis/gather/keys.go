@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -137,6 +138,9 @@ func (g *gatherer) key(ctx context.Context, name string) (*diagnosis.Key, error)
 		return nil, fmt.Errorf("describing the key %s: %w", name, err)
 	}
 	k := &diagnosis.Key{Name: name, Metadata: *out.KeyMetadata, Read: time.Now()}
+	if strings.Contains(name, "alias/") { // other Regions may have the same alias
+		k.Name = arn.KeyWithAlias(aws.ToString(k.Metadata.Arn), name)
+	}
 	if k.Withdrawn() {
 		if id := aws.ToString(k.Metadata.KeyId); name == id || name == aws.ToString(k.Metadata.Arn) {
 			k.Name = arn.KeyWithAlias(name, g.listAliases(ctx, &id)[id])

@@ -59,6 +59,8 @@ type Explained struct {
 	Message string
 	// Findings are what can never match in the policies that decided.
 	Findings []string
+	// KeyARN is empty unless Explain.Key is an alias of a key.
+	KeyARN string
 }
 
 // actionsWithoutKey lists the actions that only IAM policies can allow (AWS KMS Developer Guide, "AWS KMS
@@ -108,6 +110,9 @@ func (s *Service) Explain(ctx context.Context, e Explain) (Explained, error) {
 	c.request.Context = override{e.Context, c.request.Context}
 	x, err := c.explained()
 	x.Findings = c.request.Findings() // without the policy of a key that the decision hides
+	if t.Key != nil && strings.Contains(e.Key, keys.AliasPrefix) {
+		x.KeyARN = t.Key.ARN
+	}
 	return x, err
 }
 
