@@ -76,6 +76,7 @@ nav:
       - docs/access/workload-identity.md
   - Operations:
       - docs/operations/production.md
+      - docs/operations/teams.md
       - docs/operations/configuration.md
       - docs/operations/sizing.md
       - docs/operations/tls.md

@@ -1,8 +1,10 @@
 // Large and busy installations: lists with several pages, and changes of others.
 import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { keyboardOf } from './keyboard.js'
-import { aws, callsOf, createKey, region, scripts, signedIn, start } from './setup.js'
+import { look } from './look.js'
+import { aws, callsOf, createKey, keyward, region, scripts, signedIn, start } from './setup.js'
 
 const [{ CustomKeyStoreId: store }] = (await aws('kms', 'DescribeCustomKeyStores', {})).CustomKeyStores
 const keys = /** @type {string[]} */ ([])
@@ -20,7 +22,7 @@ await page.evaluate(async scripts => {
   const { Client: { prototype } } = await import(scripts + 'aws/client.js')
   const { call } = prototype
   prototype.call = function (/** @type {AWS.AnyOperation} */ operation, /** @type {string} */ region) {
-    const short = /^(FindKeys|GetHistory|LookupEvents)$/.test(operation.name)
+    const short = /^(FindKeys|ListInstallationKeys|GetHistory|LookupEvents)$/.test(operation.name)
     return call.call(this, short ? { ...operation, input: { ...operation.input, MaxResults: 2 } } : operation, region)
   }
 }, scripts)
@@ -60,6 +62,25 @@ test('an invitation for a key beyond the first page', async () => {
     const { Principals } = await aws('keyward', 'ListKeyAccess', { KeyId: id })
     assert.equal(Principals.filter(one => JSON.stringify(one).includes('user/alice')).length, count)
   }
+})
+
+test('the inventory is the same file as that of the command, and says if it is incomplete', async () => {
+  const save = async () => (await Promise.all([page.waitForEvent('download'), press('Download')]))[0]
+  const Statement = { Effect: 'Allow', Principal: { AWS: '111122223333' }, NotAction: 'kms:DescribeKey', Resource: '*' }
+  const hidden = await aws('kms', 'CreateKey', { Policy: JSON.stringify({ Version: '2012-10-17', Statement }) }, 'eu-west-1')
+
+  await open('keys')
+  await press('Download inventory')
+  const partial = await save()
+  await page.getByText('The downloaded file is incomplete').waitFor()
+  await look(page, 'keys-inventory-incomplete')
+  assert.equal(partial.suggestedFilename(), 'keys-incomplete.csv')
+
+  await tick('Include all accounts')
+  await tick('Include who can use and manage each key')
+  const csv = readFileSync(await (await save()).path(), 'utf8')
+  assert.ok(csv.includes(hidden.KeyMetadata.Arn))
+  assert.equal(csv.trim(), keyward('admin', 'key', 'list', '--all', '--access', '--csv'))
 })
 
 test('a key store lists all its keys', async () => {

@@ -32,7 +32,7 @@ type adminCommand struct {
 	Seed          access.SeedCommand    `cmd:"" group:"accounts" help:"Create the keys, users and roles defined in a seed file."`
 	SeedSchema    access.SeedSchema     `cmd:"" group:"accounts" help:"Print the JSON Schema for seed files."`
 	Explain       access.ExplainCommand `cmd:"" group:"accounts" help:"Explain why a request would be allowed or denied."`
-	Key           access.KeyCommand     `cmd:"" group:"accounts" help:"Show who can use a KMS key, or reset its policy."`
+	Key           access.KeyCommand     `cmd:"" group:"accounts" help:"List KMS keys, show who can use one, or reset its policy."`
 	HandOver      access.HandOver       `cmd:"" group:"accounts" name:"hand-over" help:"Replace the initial access key with your own admin user."`
 	Recover       access.RecoverCommand `cmd:"" group:"accounts" help:"Create a root user access key if you are locked out."`
 	Env           access.EnvCommand     `cmd:"" group:"accounts" help:"Print the variables of an env file for a shell."`

@@ -54,6 +54,14 @@ keyward console
 keyward console --open
 `,
 
+	"admin key list": `
+# Export the keys of all accounts for an audit
+keyward admin key list --all --access --csv > keys.csv
+
+# Find keys that may no longer be needed
+keyward admin key list --unused-days 90
+`,
+
 	"doctor": `
 # Check the installation and all key stores
 keyward doctor

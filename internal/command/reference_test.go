@@ -73,6 +73,7 @@ const exitStatuses = `
 | %d | doctor | a key store or the installation is at risk |
 | %d | doctor | no problem was found, but some checks could not run |
 | %d | admin backup | the backup was written, but contains corrupted records or may be missing a cluster's newest keys |
+| %d | admin key list | the list is incomplete |
 | %d | device check, xks-proxy, and any command that uses --seal | a device rejected the PIN or has one attempt left, or a cluster rejected the password; do not rerun the command unchanged |
 | %d | dev | the command after -- cannot be executed |
 | %d | dev | the command after -- was not found |
@@ -82,8 +83,8 @@ const exitStatuses = `
 // generateReference returns the generated part of the page.
 func generateReference() string {
 	var page strings.Builder
-	fmt.Fprintf(&page, exitStatuses, cli.StatusBroken, cli.StatusAtRisk, cli.StatusUnexamined, cli.StatusIncomplete, cli.StatusLoginRefused,
-		servers.StatusNotExecutable, servers.StatusNotFound)
+	fmt.Fprintf(&page, exitStatuses, cli.StatusBroken, cli.StatusAtRisk, cli.StatusUnexamined, cli.StatusIncomplete, cli.StatusIncomplete,
+		cli.StatusLoginRefused, servers.StatusNotExecutable, servers.StatusNotFound)
 	page.WriteString("\n## Commands\n")
 	var headings []string
 	grouped := map[string][]*kong.Node{}

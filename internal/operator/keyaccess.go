@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"strings"
 
@@ -14,7 +13,6 @@ import (
 	"keyward/internal/api/policy"
 	"keyward/internal/base/arn"
 	"keyward/internal/base/fault"
-	"keyward/internal/services/identity"
 	"keyward/internal/services/kms/access"
 	"keyward/internal/services/kms/keys"
 )
@@ -64,7 +62,8 @@ func (s *KeyService) listKeyAccess(ctx context.Context, c *operation.Call, in *L
 	if _, err := a.Key(ctx, c, access.ToGrants("ListGrants"), *in.KeyId); err != nil {
 		return nil, err
 	}
-	names, err := s.candidates(ctx, k)
+	review := s.newAccessReview()
+	names, err := review.candidates(ctx, k)
 	if err != nil {
 		return nil, err
 	}
@@ -82,14 +81,7 @@ func (s *KeyService) listKeyAccess(ctx context.Context, c *operation.Call, in *L
 		out.NextToken = &names[size-1]
 	}
 	for _, name := range names {
-		p, err := s.candidate(ctx, name)
-		if errors.Is(err, fault.ErrNotFound) {
-			continue // deleted, or no principal
-		}
-		if err != nil {
-			return nil, err
-		}
-		all, err := a.Permissions(ctx, p, k)
+		all, err := review.permissions(ctx, k, name)
 		if err != nil {
 			return nil, err
 		}
@@ -118,7 +110,7 @@ func (s *KeyService) isManageable(ctx context.Context, k *keys.Key) (bool, error
 		return could, err
 	}
 
-	names, err := s.candidates(ctx, snapshot)
+	names, err := s.newAccessReview().candidates(ctx, snapshot)
 	if err != nil {
 		return false, err
 	}
@@ -140,31 +132,6 @@ func (s *KeyService) anyCouldEnable(ctx context.Context, k *keys.Snapshot, princ
 		}
 	}
 	return false, nil
-}
-
-// candidates returns the sorted ARNs of the principals that may have access to a key.
-func (s *KeyService) candidates(ctx context.Context, k *keys.Snapshot) ([]string, error) {
-	named, err := s.Keys.Access.Named(ctx, k)
-	if err != nil {
-		return nil, err
-	}
-	names := map[string]bool{arn.Root(k.Scope.Account): true}
-	for name := range named {
-		if arn.IsAccount(name) {
-			name = arn.Root(name)
-		}
-		names[name] = true
-	}
-	for _, kind := range []identity.Kind{identity.User, identity.Role} {
-		entities, err := s.Identity.Entities(ctx, k.Scope.Account, kind)
-		if err != nil {
-			return nil, err
-		}
-		for _, e := range entities {
-			names[e.ARN()] = true
-		}
-	}
-	return slices.Sorted(maps.Keys(names)), nil
 }
 
 func (s *KeyService) candidate(ctx context.Context, name string) (*policy.Principal, error) {

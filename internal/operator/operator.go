@@ -386,6 +386,8 @@ func (g *Groups) table() []operation.Row {
 		inAccount(needing(setCurrent(operation.Read("ListEndingKeys", g.Keys.listEndingKeys, "WithinDays", "MaxResults", "NextToken")), "kms:ListKeys")),
 		inAccount(setCurrent(operation.Read("FindKeys", g.Keys.findKeys, "Text", "KeyStates", "CustomKeyStoreId", "Origins", "KeySpecs", "TagKey", "TagValue",
 			"SortBy", "MaxResults", "NextToken")).WithOwnAuthorization()),
+		inAccount(needing(g.Keys.inventoryRow("ListKeyInventory", false), "kms:ListKeys")),
+		g.Keys.inventoryRow("ListInstallationKeys", true),
 		inAccount(needing(operation.Read("GetActivity", g.Trail.getActivity), "cloudtrail:LookupEvents")),
 		inAccount(needing(operation.Read("GetOverload", g.Doctor.getOverload), "cloudtrail:LookupEvents")),
 		inAccount(needing(operation.Read("GetHistory", g.Trail.getHistory, "Resources", "Since", "MaxResults", "NextToken"), "cloudtrail:LookupEvents")),

@@ -37,8 +37,10 @@ var handlerChecks = map[string]string{
 	"ListEndingKeys": "Lists only keys that the caller may describe.",
 	"ListEndings": "Lists only what the caller may read with other operations. " +
 		"Callers with the installation-wide permission see all accounts and Regions.",
-	"ListKeyAccess":  "Also needs `kms:GetKeyPolicy` and `kms:ListGrants` on the key.",
-	"ListLockedKeys": "Callers with the installation-wide permission see the keys of all accounts.",
+	"ListInstallationKeys": "Lists the keys of all accounts and who can use them, regardless of key policies.",
+	"ListKeyAccess":        "Also needs `kms:GetKeyPolicy` and `kms:ListGrants` on the key.",
+	"ListKeyInventory":     "Lists only what the caller may read with other operations.",
+	"ListLockedKeys":       "Callers with the installation-wide permission see the keys of all accounts.",
 	"ListWarnings": "The management account also gets warnings about the installation. " +
 		"Callers with the installation-wide permission see the affected keys, grantees and missing IAM actions in all accounts.",
 	"RevokeSessions": "If the caller has the installation-wide permission, " +

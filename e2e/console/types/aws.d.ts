@@ -57,6 +57,8 @@ declare global {
         ListWarnings: [{}, { Warnings: string[] }]
         CheckPolicy: [{ PolicyDocument: string; PolicyType: PolicyType; KeyId?: string }, { Findings: PolicyFinding[] }]
         FindKeys: [FindKeys, { Keys: FoundKey[]; Total: number; Hidden: number; NextToken?: string }]
+        ListKeyInventory: [InventoryRequest, InventoryPage]
+        ListInstallationKeys: [InventoryRequest, InventoryPage]
         GetHistory: [
           { Resources?: string[]; Since?: Date; MaxResults?: number; NextToken?: string },
           { Events: Output<'cloudtrail', 'LookupEvents'>['Events']; KeyNames?: KeyName[]; NextToken?: string; CompleteSince?: Date },
@@ -173,6 +175,8 @@ declare global {
       Text?: string; KeyStates?: string[]; CustomKeyStoreId?: string; Origins?: string[]; KeySpecs?: string[]; TagKey?: string; TagValue?: string
       SortBy?: string; MaxResults?: number; NextToken?: string
     }
+    type InventoryRequest = { AsCsv: true; WithAccess?: boolean; MaxResults?: number; NextToken?: string }
+    type InventoryPage = { Csv: string; Gaps?: { Message: string }[]; NextToken?: string }
     type FoundKey = {
       KeyId: string; Arn: string; Description: string; KeyState: KeyMetadata['KeyState']; Aliases?: string[]; Tags?: { TagKey: string; TagValue: string }[]
       KeySpec: KeyMetadata['KeySpec']; KeyUsage: KeyMetadata['KeyUsage']; Origin: KeyMetadata['Origin']

@@ -19,6 +19,7 @@ import (
 
 // KeyCommand is `keyward admin key …`.
 type KeyCommand struct {
+	List        keyListCommand     `cmd:"" help:"List the KMS keys of all Regions, with rotation and last use."`
 	Access      keyAccessCommand   `cmd:"" help:"Show who can use a KMS key, and who has used it."`
 	ResetPolicy resetPolicyCommand `cmd:"" help:"Reset the policy of a KMS key that nobody can manage."`
 }

@@ -30,6 +30,7 @@ type Env struct {
 	Run    func(context.Context, Env) (status int)
 
 	result Object // nil without --json
+	list   *streamedList
 }
 
 // With returns the environment with another value of a variable.

@@ -4,12 +4,13 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"maps"
 	"reflect"
 	"regexp"
-	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"keyward/internal/base/terminal"
@@ -41,28 +42,69 @@ func (e Env) Record(result any) {
 	}
 }
 
+// RecordItem adds an item to a list in the result. It prints the item immediately, so the list can be
+// larger than memory. A result can have one such list, and needs other members too.
+func (e Env) RecordItem(list string, item any) error {
+	if e.result == nil {
+		return nil
+	}
+
+	before := ",\n    "
+	if !e.list.begun {
+		before = fmt.Sprintf("{\n  %q: [\n    ", list)
+		e.list.begun = true
+	}
+
+	text, err := encodeJSON(jsonValue(reflect.ValueOf(item)), "")
+	if err == nil {
+		_, err = io.WriteString(e.list.out, before+strings.TrimSpace(text))
+	}
+	return err
+}
+
+// streamedList is the state of RecordItem.
+type streamedList struct {
+	out   io.Writer
+	begun bool
+}
+
 // RunForJSON runs a command, and prints its result instead of its text. The message of an error is the member "error".
 func (e Env) RunForJSON(run func(Env) error) error {
 	stdout := e.Stdout
 	e.Stdout, e.result = io.Discard, Object{}
+	e.list = &streamedList{out: stdout}
 	err := run(e)
 	if _, silent := errors.AsType[ExitStatus](err); err != nil && !silent {
 		e.Record(Object{"error": err})
 	}
-	return cmp.Or(PrintJSON(stdout, e.result), err)
+	if !e.list.begun {
+		return cmp.Or(PrintJSON(stdout, e.result), err)
+	}
+
+	rest, failure := encodeJSON(e.result, "  ")
+	if failure == nil {
+		_, failure = io.WriteString(stdout, "\n  ],"+strings.TrimPrefix(rest, "{"))
+	}
+	return cmp.Or(failure, err)
 }
 
 // PrintJSON prints a value with indentation, in a form that is safe for terminals.
 func PrintJSON(out io.Writer, value any) error {
+	text, err := encodeJSON(value, "  ")
+	if err == nil {
+		_, err = io.WriteString(out, text)
+	}
+	return err
+}
+
+func encodeJSON(value any, indent string) (string, error) {
 	var text strings.Builder
 	encoder := json.NewEncoder(&text)
-	encoder.SetIndent("", "  ")
+	encoder.SetIndent("", indent)
 	encoder.SetEscapeHTML(false)
-	if err := encoder.Encode(value); err != nil {
-		return err
-	}
-	_, err := io.WriteString(out, terminal.JSON(text.String()))
-	return err
+
+	err := encoder.Encode(value)
+	return terminal.JSON(text.String()), err
 }
 
 // jsonValue converts a value to the form of --json: names are in camelCase, an empty list is [], an error is its message, and a missing
@@ -102,17 +144,41 @@ func jsonValue(v reflect.Value) any {
 }
 
 func jsonStruct(v reflect.Value) any {
-	fields := reflect.VisibleFields(v.Type())
-	if slices.ContainsFunc(fields, func(f reflect.StructField) bool { return f.Tag.Get("json") != "" }) {
+	layout := layoutOf(v.Type())
+	if layout.tagged {
 		return v.Interface()
 	}
-	members := Object{}
-	for _, field := range fields {
-		if field.IsExported() && !field.Anonymous {
-			members[camelCase(field.Name)] = jsonValue(v.FieldByIndex(field.Index))
-		}
+
+	members := make(Object, len(layout.fields))
+	for name, index := range layout.fields {
+		members[name] = jsonValue(v.FieldByIndex(index))
 	}
 	return members
+}
+
+// structLayout is cached, because a list can have very many items of one type.
+type structLayout struct {
+	tagged bool
+	fields map[string][]int // indexes by the members' names
+}
+
+var structLayouts sync.Map
+
+func layoutOf(t reflect.Type) structLayout {
+	if cached, ok := structLayouts.Load(t); ok {
+		return cached.(structLayout)
+	}
+
+	layout := structLayout{fields: map[string][]int{}}
+	for _, field := range reflect.VisibleFields(t) {
+		layout.tagged = layout.tagged || field.Tag.Get("json") != ""
+		if field.IsExported() && !field.Anonymous {
+			layout.fields[camelCase(field.Name)] = field.Index
+		}
+	}
+
+	structLayouts.Store(t, layout)
+	return layout
 }
 
 var capitals = regexp.MustCompile(`[A-Z]+`)

@@ -2,6 +2,7 @@ package sqlstore
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"slices"
@@ -96,6 +97,16 @@ func (s *kmsStore) Keys(ctx context.Context, scope arn.Scope, after string, limi
 		scope.Account, scope.Region, after, limit)
 }
 
+func (s *kmsStore) NextScope(ctx context.Context, after arn.Scope) (next arn.Scope, err error) {
+	err = s.db.read.QueryRowContext(ctx,
+		`SELECT account, region FROM kms_key WHERE (account, region) > (?, ?) ORDER BY account, region LIMIT 1`,
+		after.Account, after.Region).Scan(&next.Account, &next.Region)
+	if errors.Is(err, sql.ErrNoRows) {
+		return next, fault.ErrNotFound
+	}
+	return next, err
+}
+
 func (s *kmsStore) KeyRecords(ctx context.Context, scope arn.Scope, after string, limit int) ([]*keys.Key, error) {
 	return keyTable.by("account, region", ` AND id > ? ORDER BY id LIMIT ?`).page(ctx, s.db.read, limit, scope.Account, scope.Region, after)
 }
@@ -113,6 +124,11 @@ func (s *kmsStore) Aliases(ctx context.Context, scope arn.Scope, keyID, after st
 		return byValue(selectAliases.page(ctx, s.db.read, limit, scope.Account, scope.Region, after))
 	}
 	return byValue(aliasesOfKey.all(ctx, s.db.read, scope.Account, scope.Region, keyID, after, limit)) // a Deny may name any of them
+}
+
+func (s *kmsStore) AliasesOfKeys(ctx context.Context, scope arn.Scope, first, last string) ([]*keys.Alias, error) {
+	inRange := aliasTable.by("account, region", ` AND key_id BETWEEN ? AND ? ORDER BY key_id, name`)
+	return inRange.using("kms_alias_key").all(ctx, s.db.read, scope.Account, scope.Region, first, last)
 }
 
 func (s *kmsStore) Find(ctx context.Context, region, id string) (*keys.Key, error) {

@@ -39,6 +39,13 @@ func (t transaction) saveUses(uses events.UseList) error {
 	return nil
 }
 
+// restartTracking notes that a key's earlier uses are unknown. The row has no operation, so earlier
+// releases do not report it as a use. The key's next use replaces it.
+func (t transaction) restartTracking(k *keys.Key, now time.Time) error {
+	return t.exec(`INSERT INTO kms_last_usage (account, region, key_id, operation, used_ms, event_id, request_id)
+		VALUES (?, ?, ?, '', ?, '', '')`, k.Scope.Account, k.Scope.Region, k.ID, millis(now))
+}
+
 // LastUse implements keys.Store. It reads the saved use last, because uses are saved at any time.
 func (s *kmsStore) LastUse(ctx context.Context, scope arn.Scope, id string) (last keys.LastUse, tracked time.Time, err error) {
 	unsaved, err := s.db.events.LastUse(ctx, audit.Use{Scope: scope, KeyID: id})
@@ -51,7 +58,11 @@ func (s *kmsStore) LastUse(ctx context.Context, scope arn.Scope, id string) (las
 		FROM (SELECT 1) AS one LEFT JOIN kms_key k ON k.account = ?1 AND k.region = ?2 AND k.id = ?3
 		LEFT JOIN kms_last_usage u ON u.account = ?1 AND u.region = ?2 AND u.key_id = ?3`,
 		scope.Account, scope.Region, id).Scan(&started, &created, &last.Operation, &used, &last.EventID, &last.RequestID)
-	last.Time = fromMillis(used)
+	if last.Operation == "" { // see restartTracking
+		started = max(started, used)
+	} else {
+		last.Time = fromMillis(used)
+	}
 	// A replica key may have the ID of one that was deleted. Uses before its creation belong to that one.
 	if there := created >= 0; there && unsaved.Time.UnixMilli() >= max(created, used) {
 		last = unsaved
@@ -60,10 +71,10 @@ func (s *kmsStore) LastUse(ctx context.Context, scope arn.Scope, id string) (las
 }
 
 // LastUses implements keys.Store.
-func (s *kmsStore) LastUses(ctx context.Context, scope arn.Scope) (map[string]keys.LastUse, error) {
+func (s *kmsStore) LastUses(ctx context.Context, scope arn.Scope, first, last string) (map[string]keys.LastUse, error) {
 	all := make(map[string]keys.LastUse)
 	rows, err := s.db.read.QueryContext(ctx, `SELECT key_id, operation, used_ms, event_id, request_id FROM kms_last_usage
-		WHERE account = ? AND region = ?`, scope.Account, scope.Region)
+		WHERE account = ? AND region = ? AND key_id BETWEEN ? AND ?`, scope.Account, scope.Region, first, last)
 	_, err = collect(rows, err, func(row scanner) (struct{}, error) {
 		var id string
 		var last keys.LastUse
@@ -80,9 +91,19 @@ func (db *DB) NoteLostUses(ctx context.Context, now time.Time) error {
 }
 
 // AwaitUses implements keys.Store.
-func (s *kmsStore) AwaitUses(ctx context.Context) (lost time.Time, err error) {
+func (s *kmsStore) AwaitUses(ctx context.Context) (knownSince time.Time, err error) {
 	if err := s.db.events.AwaitDelivery(ctx); err != nil {
-		return lost, err
+		return knownSince, err
 	}
-	return s.db.timeSetting(ctx, lostUsesSetting)
+
+	const tracking = `SELECT coalesce(max(started_ms), 0) FROM kms_usage_tracking`
+	if err := s.db.read.QueryRowContext(ctx, tracking).Scan(asMillis(&knownSince)); err != nil {
+		return knownSince, err
+	}
+
+	lost, err := s.db.timeSetting(ctx, lostUsesSetting)
+	if lost.After(knownSince) {
+		knownSince = lost
+	}
+	return knownSince, err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"time"
 
 	"keyward/internal/base/fault"
 	"keyward/internal/services/kms/keys"
@@ -12,7 +13,7 @@ import (
 // grantCursorPrefix is followed by a key ARN in the name of a setting; see keys.Tx.GrantCursor.
 const grantCursorPrefix = "returning key/"
 
-func (t kmsTx) ReinstateKey(k *keys.Key) error {
+func (t kmsTx) ReinstateKey(k *keys.Key, now time.Time) error {
 	if k.InCluster() {
 		if err := t.requireStore(k.StoreID); err != nil {
 			return err
@@ -21,7 +22,11 @@ func (t kmsTx) ReinstateKey(k *keys.Key) error {
 			return err
 		}
 	}
-	return t.InsertKey(k)
+
+	if err := t.InsertKey(k); err != nil {
+		return err
+	}
+	return t.restartTracking(k, now)
 }
 
 // cancelCleanups removes the records that permit erasing a key's material from its cluster.

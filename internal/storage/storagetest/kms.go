@@ -37,6 +37,7 @@ var kmsTests = []test[engine[keys.Store]]{
 	{"key ids are unique in their scope", keyUniqueness},
 	{"deletion", keyDeletion},
 	{"keys are listed by id", keyListing},
+	{"scopes with keys are listed", scopeListing},
 	{"tagged keys are listed by id", taggedKeys},
 	{"what is due", due},
 	{"keys are found by id and family", related},
@@ -46,6 +47,7 @@ var kmsTests = []test[engine[keys.Store]]{
 	{"keys that will be unusable are listed by date", ending},
 	{"material is taken out of its key", materialRemoval},
 	{"aliases", aliases},
+	{"aliases are listed for a range of keys", aliasesOfKeys},
 	{"aliases are listed by name", aliasListing},
 	{"grants come back as they were put", grantRoundTrip},
 	{"grants are listed by id", grantListing},
@@ -182,6 +184,34 @@ func keyDeletion(t *testing.T, e engine[keys.Store]) {
 		t.Errorf("%d keys are left, want 1", n)
 	}
 	wantChange(t, "deleting again", e.Store, func(tx keys.Tx) error { return tx.DeleteKey(k) }, fault.ErrConflict)
+}
+
+func scopeListing(t *testing.T, e engine[keys.Store]) {
+	want := []arn.Scope{{Account: "1", Region: "b"}, {Account: "1", Region: "c"}, {Account: "2", Region: "a"}}
+	insert(t, e.Store, newKey(want[2]), newKey(want[0]), newKey(want[0]), newKey(want[1]))
+
+	var scope arn.Scope
+	for _, next := range want {
+		scope = must.Value(e.Store.NextScope(t.Context(), scope))(t)
+		wantEqual(t, next, scope)
+	}
+	_, err := e.Store.NextScope(t.Context(), scope)
+	wantError(t, "after the last scope", err, fault.ErrNotFound)
+}
+
+func aliasesOfKeys(t *testing.T, e engine[keys.Store]) {
+	var all []*keys.Alias
+	for _, ref := range []keys.KeyRef{{Scope: here, ID: "a"}, {Scope: here, ID: "b"}, {Scope: here, ID: "c"}, {Scope: there, ID: "b"}} {
+		k := newKey(ref.Scope)
+		k.ID = ref.ID
+		insert(t, e.Store, k)
+
+		alias := &keys.Alias{Scope: k.Scope, Name: "alias/" + k.ID, KeyID: k.ID, Created: instant, Updated: instant}
+		change(t, e.Store, func(tx keys.Tx) error { return tx.InsertAlias(alias) })
+		all = append(all, alias)
+	}
+
+	wantEqual(t, all[:2], must.Value(e.Store.AliasesOfKeys(t.Context(), here, "a", "b"))(t))
 }
 
 func keyListing(t *testing.T, e engine[keys.Store]) {

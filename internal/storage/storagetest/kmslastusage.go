@@ -19,6 +19,7 @@ var kmsEventTests = []test[engine[keys.Store]]{
 	{"further events are kept with the change", furtherEvents},
 	{"last uses", lastUses},
 	{"concurrent uses", concurrentUses},
+	{"uses of a key from a backup", usesAfterReturn},
 }
 
 // use returns the event of a call that used keys, the given number of seconds after instant.
@@ -82,6 +83,23 @@ func lastUses(t *testing.T, e engine[keys.Store]) {
 	a.Created = gone.Time.Add(time.Second)
 	insert(t, e.Store, a)
 	lastUse(t, e, a, keys.LastUse{})
+}
+
+func usesAfterReturn(t *testing.T, e engine[keys.Store]) {
+	k, returned := newKey(here), instant.Add(time.Second)
+	change(t, e.Store, func(tx keys.Tx) error { return tx.ReinstateKey(k, returned) })
+
+	last, tracked, err := e.Store.LastUse(t.Context(), k.Scope, k.ID)
+	if err != nil || last != (keys.LastUse{}) || !tracked.Equal(returned) {
+		t.Errorf("got %+v, tracked since %v: %v", last, tracked, err)
+	}
+	all := must.Value(e.Store.LastUses(t.Context(), k.Scope, k.ID, k.ID))(t)
+	wantEqual(t, keys.LastUse{Time: returned}, all[k.ID])
+
+	record(t, e, use("Encrypt", 2, k))
+	last, _, err = e.Store.LastUse(t.Context(), k.Scope, k.ID)
+	must.Do(t, err)
+	wantEqual(t, seen("Encrypt", 2), last)
 }
 
 // concurrentUses records uses of several keys concurrently, and checks the last use of each.

@@ -15,7 +15,7 @@ import (
 
 // May reports whether the caller would be allowed an operation on a key. Operations that are not about a key have none.
 func (s *Service) May(ctx context.Context, call *operation.Call, operation string, k *keys.Snapshot) (bool, error) {
-	q, t := To(operation), Target{ARN: "*", Account: call.Scope.Account}
+	q, t := To(operation, s.Defaults(operation)...), Target{ARN: "*", Account: call.Scope.Account}
 	if k != nil {
 		t = Target{Key: k, ARN: k.ARN, Account: k.Scope.Account}
 	}

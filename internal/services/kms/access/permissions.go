@@ -26,7 +26,11 @@ type Permission struct {
 func (s *Service) Permissions(ctx context.Context, p *policy.Principal, k *keys.Snapshot) (all []Permission, err error) {
 	varies, foreign := dependsOnCall, p.Account != k.Scope.Account
 	if foreign {
+		isEveryone := p.Account == NoAccount
 		p, varies = p.StandIn(), func(key string) bool { // policies also compare the key's tags with the principal's
+			if isEveryone && slices.Contains(personal, key) {
+				return true
+			}
 			return dependsOnCall(key) || strings.HasPrefix(key, "aws:principaltag/") || strings.HasPrefix(key, "aws:resourcetag/")
 		}
 	}
@@ -79,6 +83,9 @@ var known = []string{
 	"kms:keyspec", "kms:keyusage", "kms:keyorigin", "kms:customermasterkey", "kms:multiregion", "kms:resourcealiases", "kms:grantisforawsresource",
 	trailingDays,
 }
+
+// personal are the condition keys that describe a principal without limiting it to an account.
+var personal = []string{"aws:userid", "aws:username", "aws:principaltype"}
 
 // dependsOnCall reports whether the value of a condition key can differ between calls of the same principal for the same key.
 func dependsOnCall(key string) bool {

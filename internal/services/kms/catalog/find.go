@@ -46,11 +46,14 @@ func (s *Service) FindKeys(ctx context.Context, call *operation.Call, f Filter) 
 	if err != nil {
 		return found, exception.Internal("listing keys", err)
 	}
+	if len(all) == 0 {
+		return found, nil
+	}
 	aliases, err := s.aliasesByKey(ctx, call)
 	if err != nil {
 		return found, err
 	}
-	uses, err := s.Store.LastUses(ctx, call.Scope)
+	uses, err := s.Store.LastUses(ctx, call.Scope, all[0].ID, all[len(all)-1].ID)
 	if err != nil {
 		return found, exception.Internal("reading the last uses of keys", err)
 	}

@@ -20,28 +20,53 @@ const (
 // those without a valid proof are.
 func (s *Records) All(ctx context.Context, scope arn.Scope) (all []*Snapshot, err error) {
 	for after := ""; ; {
-		ids, err := s.store.Keys(ctx, scope, after, pageOfAll)
-		if err == nil {
-			err = s.warm(ctx, scope, after, ids)
-		}
+		page, err := s.Page(ctx, scope, after, pageOfAll)
 		if err != nil {
 			return nil, err
 		}
-		for _, id := range ids {
-			k, err := s.Key(ctx, KeyRef{scope, id})
-			if errors.Is(err, fault.ErrNotFound) || errors.Is(err, fault.ErrNoProof) {
-				continue
-			}
-			if err != nil {
+		for _, err := range page.Unreadable {
+			if !errors.Is(err, fault.ErrNoProof) {
 				return nil, err
 			}
-			all = append(all, k)
 		}
-		if len(ids) < pageOfAll {
+
+		all = append(all, page.Keys...)
+		if after = page.Next; after == "" {
 			return all, nil
 		}
-		after = ids[len(ids)-1]
 	}
+}
+
+// Page is a part of a scope's keys.
+type Page struct {
+	Keys       []*Snapshot // in the order of their IDs
+	Unreadable []error     // one for each key that is missing from Keys
+	Next       string      // the ID after which the next page begins; empty on the last page
+}
+
+// Page reads up to limit keys with IDs greater than after. It omits keys that are deleted meanwhile.
+func (s *Records) Page(ctx context.Context, scope arn.Scope, after string, limit int) (page Page, _ error) {
+	ids, err := s.store.Keys(ctx, scope, after, limit)
+	if err != nil {
+		return page, err
+	}
+	if err := s.warm(ctx, scope, after, ids); err != nil && !errors.Is(err, fault.ErrDamaged) {
+		return page, err
+	}
+
+	for _, id := range ids {
+		switch k, err := s.Key(ctx, KeyRef{scope, id}); {
+		case err == nil:
+			page.Keys = append(page.Keys, k)
+		case !errors.Is(err, fault.ErrNotFound):
+			page.Unreadable = append(page.Unreadable, err)
+		}
+	}
+
+	if len(ids) == limit {
+		page.Next = ids[limit-1]
+	}
+	return page, ctx.Err()
 }
 
 // warm reads the keys that come after an ID into the cache, unless most are there. Multi-Region keys are read with their families, by Key.
@@ -64,11 +89,9 @@ func (s *Records) warm(ctx context.Context, scope arn.Scope, after string, ids [
 		if !wanted {
 			continue
 		}
-		prepared, err := s.Prepare(k, nil)
-		if err != nil {
-			return err
+		if prepared, err := s.Prepare(k, nil); err == nil { // Key reports the error
+			s.keys.Put(prepared.Ref(), prepared, generation)
 		}
-		s.keys.Put(prepared.Ref(), prepared, generation)
 	}
 	return nil
 }

@@ -102,6 +102,16 @@ func (k *Key) RotationAllowed() bool {
 	return k.State == types.KeyStateEnabled && (!k.MultiRegion() || k.Primary())
 }
 
+// RotatesAutomatically reports whether automatic rotation is enabled. A scheduled deletion suspends it.
+func (k *Key) RotatesAutomatically() bool {
+	return k.Rotation.Enabled && !k.DeletionScheduled()
+}
+
+// DeletionScheduled reports whether the key is pending deletion, or waits for that of its replicas.
+func (k *Key) DeletionScheduled() bool {
+	return k.State == types.KeyStatePendingDeletion || k.State == types.KeyStatePendingReplicaDeletion
+}
+
 // Rotation holds the rotation settings, which related multi-Region keys share.
 type Rotation struct {
 	Enabled bool

@@ -19,6 +19,9 @@ type Store interface {
 	Alias(ctx context.Context, scope arn.Scope, name string) (*Alias, error)
 	// Keys returns up to limit key IDs greater than after, in ascending order.
 	Keys(ctx context.Context, scope arn.Scope, after string, limit int) ([]string, error)
+	// NextScope returns the first scope with keys that is greater than after, by account and then by
+	// Region, or fault.ErrNotFound.
+	NextScope(ctx context.Context, after arn.Scope) (arn.Scope, error)
 	// KeyRecords is Keys with the whole records.
 	KeyRecords(ctx context.Context, scope arn.Scope, after string, limit int) ([]*Key, error)
 	// TaggedKeys returns up to limit keys that have tags and an ID greater than after, in ascending order of IDs.
@@ -28,6 +31,9 @@ type Store interface {
 	// Aliases returns up to limit aliases with names greater than after, in ascending order. If keyID is not empty, it
 	// returns only aliases of that key.
 	Aliases(ctx context.Context, scope arn.Scope, keyID, after string, limit int) ([]Alias, error)
+	// AliasesOfKeys returns the aliases of a scope's keys with IDs from first to last, sorted by key and
+	// name. It returns the intact ones together with a fault.IntegrityError.
+	AliasesOfKeys(ctx context.Context, scope arn.Scope, first, last string) ([]*Alias, error)
 	// Find returns a key of any account by its ID, which is unique within a Region.
 	Find(ctx context.Context, region, id string) (*Key, error)
 	// Related returns the related multi-Region keys with this ID, sorted by Region.
@@ -56,10 +62,12 @@ type Store interface {
 	// LastUse returns the last use of a key from the stored events (audit.Event.Used), or zero. Uses before tracked are
 	// unknown; tracked is zero if all uses are known. Deleting a key deletes its last use.
 	LastUse(ctx context.Context, scope arn.Scope, id string) (last LastUse, tracked time.Time, err error)
-	// AwaitUses waits until LastUse has all uses at this node. It returns the time of the last restore or loss of events, or zero.
-	AwaitUses(ctx context.Context) (lost time.Time, err error)
-	// LastUses returns the last uses of all keys of a scope by their IDs. It may lack uses of the last seconds.
-	LastUses(ctx context.Context, scope arn.Scope) (map[string]LastUse, error)
+	// AwaitUses waits until LastUse has all uses at this node. Uses before the returned time may be missing, because tracking
+	// began then, or because of a restore or a loss of events. The time is zero if no uses are missing.
+	AwaitUses(ctx context.Context) (knownSince time.Time, err error)
+	// LastUses returns the last uses of a scope's keys with IDs from first to last. It may lack uses of the last seconds.
+	// A LastUse without an operation has the time when its key returned from a backup.
+	LastUses(ctx context.Context, scope arn.Scope, first, last string) (map[string]LastUse, error)
 	// Discards returns up to limit records added by Tx.InsertDiscard, oldest first.
 	Discards(ctx context.Context, limit int) ([]*Key, error)
 	// Grant returns a grant of a key.
@@ -98,8 +106,8 @@ type Tx interface {
 	InsertKey(*Key) error
 	// ReinstateKey is InsertKey for a key from a backup. It cancels every cleanup of the key's material,
 	// and returns ErrDiscardPending if one may have begun. It returns fault.ErrNotFound if the key store
-	// does not exist.
-	ReinstateKey(*Key) error
+	// does not exist. The key's uses are tracked from now on.
+	ReinstateKey(k *Key, now time.Time) error
 	// GrantCursor says how far the grants of a returning key have been stored, or is "" unless more must follow.
 	GrantCursor(KeyRef) (string, error)
 	SetGrantCursor(key KeyRef, cursor string) error

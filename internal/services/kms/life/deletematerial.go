@@ -88,7 +88,7 @@ func removeMaterial(m *keys.MaterialRecord) {
 // disableIfIncomplete makes a key PendingImport if material is missing. Keys that are pending deletion do not change.
 func disableIfIncomplete(k *keys.Key) {
 	switch {
-	case complete(k) || pendingDeletion(k.State):
+	case complete(k) || k.DeletionScheduled():
 	case transient(k):
 		k.Settled = types.KeyStatePendingImport
 	default:

@@ -125,7 +125,7 @@ func (s *Service) storeReturn(tx keys.Tx, r *Return, family []*keys.Key, result 
 	if result.Key == nil {
 		return false, nil
 	}
-	if err := storeMerged(tx, family, result.Merged); err != nil {
+	if err := storeMerged(tx, family, result.Merged, s.Now()); err != nil {
 		return false, err
 	}
 
@@ -159,7 +159,7 @@ func (s *Service) storeReturn(tx keys.Tx, r *Return, family []*keys.Key, result 
 	return len(events) > 0 || finished, nil
 }
 
-func storeMerged(tx keys.Tx, family []*keys.Key, m Merged) error {
+func storeMerged(tx keys.Tx, family []*keys.Key, m Merged, now time.Time) error {
 	var changed []*keys.Key
 	for _, gain := range m.Gains {
 		changed = append(changed, gain.Key)
@@ -184,7 +184,7 @@ func storeMerged(tx keys.Tx, family []*keys.Key, m Merged) error {
 		return nil
 	}
 
-	switch err := tx.ReinstateKey(m.Key); {
+	switch err := tx.ReinstateKey(m.Key, now); {
 	case errors.Is(err, fault.ErrNotFound):
 		return ErrNoKeyStore
 	case errors.Is(err, fault.ErrExists) && m.Key.InExternalStore():

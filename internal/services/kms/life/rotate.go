@@ -93,7 +93,7 @@ func (s *Service) GetKeyRotationStatus(
 		return nil, err
 	}
 	out := &kms.GetKeyRotationStatusOutput{KeyId: &k.ARN}
-	if r := k.Rotation; r.Enabled && !pendingDeletion(k.State) {
+	if r := k.Rotation; k.RotatesAutomatically() {
 		out.KeyRotationEnabled = true
 		out.RotationPeriodInDays, out.NextRotationDate = aws.Int32(int32(r.Period)), &r.Next
 	}
@@ -101,11 +101,6 @@ func (s *Service) GetKeyRotationStatus(
 		out.OnDemandRotationStartDate = &started
 	}
 	return out, nil
-}
-
-// pendingDeletion reports whether the key is scheduled for deletion.
-func pendingDeletion(state types.KeyState) bool {
-	return state == types.KeyStatePendingDeletion || state == types.KeyStatePendingReplicaDeletion
 }
 
 // RotateKeyOnDemand records the request. Run carries out the rotation immediately afterwards.

@@ -7,6 +7,7 @@ import { KeyActions } from './actions.js'
 import { useBackingKeys } from './backingkeys.js'
 import { backingKeyId, columnsOf, useStores } from './columns.js'
 import { MoreKeys, useFoundKeys } from './found.js'
+import { DownloadInventory } from './inventory.js'
 import { OwnKeys } from './own.js'
 
 /** Keys lists the customer managed keys of the Region. */
@@ -26,6 +27,6 @@ export function Keys() {
       <${Notice} is="unknown" title=${output.Hidden === 1 ? '1 KMS key is not shown' : `${output.Hidden.toLocaleString('en')} KMS keys are not shown`}>To see them, you need the permission <code>kms:DescribeKey</code>.<//>`}
     <${MoreKeys} output=${output} />
     <${Table} title="Customer managed keys" id=${(/** @type {AWS.FoundKey} */ key) => key.KeyId} rows=${output?.Keys} columns=${columnsOf({ stores, backingKeys })}
-      selected=${selected} onSelect=${setSelected} onView=${onView} actions=${html`<${KeyActions} ids=${ids.filter(id => selected.has(id))} />${create}`}
+      selected=${selected} onSelect=${setSelected} onView=${onView} actions=${html`<${DownloadInventory} /><${KeyActions} ids=${ids.filter(id => selected.has(id))} />${create}`}
       empty=${html`<p>A KMS key encrypts, signs or authenticates data. Its key material never leaves KMS or your HSMs.</p>${create}`} />`
 }

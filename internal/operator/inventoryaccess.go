@@ -1,0 +1,154 @@
+package operator
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+
+	"keyward/internal/services/kms/access"
+	"keyward/internal/services/kms/keys"
+)
+
+// InventoryAccess summarizes the result of ListKeyAccess.
+type InventoryAccess struct {
+	Principals []InventoryPrincipal // without those that can only read metadata
+	SharedWith []string             // the principals of other accounts with any access
+	size       int                  // see InventoryKey.textSize
+}
+
+// InventoryPrincipal says what a principal can do with a key: AccessYes, AccessConditional or AccessNo.
+type InventoryPrincipal struct {
+	PrincipalArn string
+	Use          string // any cryptographic operation
+	Decrypt      string
+	Manage       string // any change, including the creation of grants
+}
+
+// The values in an InventoryPrincipal.
+const (
+	AccessYes         = "yes"
+	AccessConditional = "conditional"
+	AccessNo          = "no"
+)
+
+// One key with very many grants or expensive policies must not stop the inventory of all others.
+const (
+	keyAccessTime  = 5 * time.Second
+	keyAccessBytes = 500_000
+	principalBytes = 80 // an InventoryPrincipal as JSON, without its ARN
+)
+
+var errTooManyPrincipals = errors.New("too many principals have access")
+
+// addAccess requires the same permissions as ListKeyAccess.
+func (v *inventory) addAccess(ctx context.Context, k *keys.Snapshot, item *InventoryKey) error {
+	if v.mayCall("iam:GetAccountAuthorizationDetails", k.Scope) && v.may(ctx, k, "GetKeyPolicy", "ListGrants") {
+		var err error
+		if item.Access, err = v.summarizeAccess(ctx, k); err != nil {
+			v.Log.Warn("the key inventory lacks who can use a key", "key", k.ARN, "error", err)
+		}
+	}
+
+	if item.Access == nil {
+		item.Unknown = append(item.Unknown, UnknownAccess)
+	}
+	return ctx.Err()
+}
+
+func (v *inventory) summarizeAccess(ctx context.Context, k *keys.Snapshot) (*InventoryAccess, error) {
+	ctx, cancel := context.WithTimeout(ctx, keyAccessTime)
+	defer cancel()
+
+	names, err := v.candidates(ctx, k)
+	if err != nil {
+		return nil, err
+	}
+
+	summary := &InventoryAccess{}
+	foreign := func(name string) bool { return isForeign(k, name) }
+	if aws.ToBool(v.in.Shared) && !slices.ContainsFunc(names, foreign) {
+		return summary, nil // the filter drops the key
+	}
+
+	for _, name := range names {
+		permissions, err := v.permissions(ctx, k, name)
+		if err := errors.Join(err, ctx.Err()); err != nil {
+			return nil, err
+		}
+
+		if summary.add(name, foreign(name), permissions); summary.size > keyAccessBytes {
+			return nil, errTooManyPrincipals
+		}
+	}
+	return summary, nil
+}
+
+func (a *InventoryAccess) add(name string, foreign bool, permissions []access.Permission) {
+	if len(permissions) == 0 {
+		return
+	}
+	a.size += len(name) + principalBytes
+
+	if foreign {
+		a.SharedWith = append(a.SharedWith, name)
+	}
+
+	p := InventoryPrincipal{
+		PrincipalArn: name,
+		Use:          canDoAny(permissions, isCryptographic),
+		Decrypt:      canDoAny(permissions, isDecryption),
+		Manage:       canDoAny(permissions, isManagement),
+	}
+	if p.Use != AccessNo || p.Manage != AccessNo {
+		a.Principals = append(a.Principals, p)
+	}
+}
+
+func canDoAny(permissions []access.Permission, matches func(action string) bool) string {
+	result := AccessNo
+	for _, permission := range permissions {
+		if !slices.ContainsFunc(permission.Actions, matches) {
+			continue
+		}
+		if !permission.Conditional {
+			return AccessYes
+		}
+		result = AccessConditional
+	}
+	return result
+}
+
+var cryptographicOperations = types.KeyLastUsageTrackingOperation("").Values()
+
+func isCryptographic(action string) bool {
+	name := types.KeyLastUsageTrackingOperation(strings.TrimPrefix(action, "kms:"))
+	return slices.Contains(cryptographicOperations, name) || strings.HasPrefix(action, "kms:ReEncrypt")
+}
+
+// isDecryption includes ReEncryptFrom, because the caller can choose its own key as the destination.
+func isDecryption(action string) bool {
+	return action == "kms:Decrypt" || action == "kms:ReEncryptFrom"
+}
+
+func isManagement(action string) bool {
+	reads := func(verb string) bool { return strings.HasPrefix(action, verb) }
+	return !isCryptographic(action) && !slices.ContainsFunc([]string{"kms:Describe", "kms:Get", "kms:List"}, reads)
+}
+
+// Who returns the principals that have an ability, such as InventoryPrincipal.Use, for people to read.
+func (a *InventoryAccess) Who(ability func(InventoryPrincipal) string) (names []string) {
+	for _, p := range a.Principals {
+		switch ability(p) {
+		case AccessYes:
+			names = append(names, p.PrincipalArn)
+		case AccessConditional:
+			names = append(names, p.PrincipalArn+" (conditional)")
+		}
+	}
+	return names
+}
