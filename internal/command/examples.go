@@ -56,7 +56,7 @@ keyward console --open
 
 	"admin key list": `
 # Export the keys of all accounts for an audit
-keyward admin key list --all --access --csv > keys.csv
+keyward admin key list --all --access --csv
 
 # Find keys that may no longer be needed
 keyward admin key list --unused-days 90
