@@ -98,6 +98,8 @@ func TestOperatorsCalls(t *testing.T) {
 		{"PutIssuerAuthorities", &api.PutIssuerAuthoritiesInput{ProviderId: aws.String("none")}, "NotFoundException"},
 		{"CheckIssuer", &api.CheckIssuerInput{ProviderId: aws.String("none")}, "NotFoundException"},
 		{"FindKeys", &api.FindKeysInput{}, ""},
+		{"ListKeyInventory", &api.ListKeyInventoryInput{}, ""},
+		{"ListInstallationKeys", &api.ListKeyInventoryInput{}, "AccessDeniedException"},
 		{"CheckInstallation", &api.CheckInstallationInput{}, "AccessDeniedException"},
 		{"ReplaceSecrets", &api.ReplaceSecretsInput{}, "AccessDeniedException"},
 		{"ListSeals", &api.ListSealsInput{}, "AccessDeniedException"},

@@ -67,7 +67,7 @@ func TestReplacedExternalKey(t *testing.T) {
 	if err := encrypt(); err == nil || !strings.Contains(err.Error(), "was replaced") {
 		t.Errorf("before the KMS has accepted the key: %v", err)
 	}
-	prints("keyward admin accept-external-key --key $KEY", "accepted the current key payroll")
+	prints("keyward admin accept-external-key --key $KEY", "accepted the current key payroll", *key.Arn)
 	i.Await("the KMS to encrypt", func() bool { return encrypt() == nil })
 	prints("keyward doctor")
 	if got := apitest.Callers(t, i, "AcceptExternalKey"); len(got) != 2 {

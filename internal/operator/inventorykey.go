@@ -83,9 +83,10 @@ type InventoryGap struct {
 func newGap(scope arn.Scope, reason string) InventoryGap {
 	place := "account " + scope.Account
 	if scope.Region != "" {
-		place += ", " + scope.Region
+		place += ", Region " + scope.Region
 	}
-	return InventoryGap{scope.Account, scope.Region, reason, fmt.Sprintf("%s: %s", place, gapMessages[reason])}
+	message := fmt.Sprintf("In %s, %s.", place, gapMessages[reason])
+	return InventoryGap{scope.Account, scope.Region, reason, message}
 }
 
 // keyDetails has what is stored apart from the records of some keys, by key ID.

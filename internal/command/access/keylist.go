@@ -84,7 +84,7 @@ func (c *keyListCommand) Run(ctx context.Context, env target.Env) error {
 	}
 
 	for _, gap := range gaps {
-		env.ReportWarnings([]error{fmt.Errorf("the list is incomplete: %s", gap.Message)})
+		env.ReportWarnings([]error{fmt.Errorf("the list is incomplete. %s", gap.Message)})
 	}
 	if len(gaps) > 0 {
 		return cli.ExitStatus(cli.StatusIncomplete)
