@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
@@ -34,6 +35,7 @@ func BenchmarkInventory(b *testing.B) {
 		b.Run(format, func(b *testing.B) {
 			i := keywardtest.Start(b, keywardtest.Options{Data: data})
 			defer i.Stop()
+			awaitStartupChecks(b, i)
 
 			list := exec.CommandContext(b.Context(), i.Binary, "admin", "key", "list", "--all")
 			if format != "table" {
@@ -57,6 +59,15 @@ func BenchmarkInventory(b *testing.B) {
 			b.ReportMetric(float64(output.peak>>20), "command-MiB")
 		})
 	}
+}
+
+// awaitStartupChecks waits for a quiet second, because a server reads all records after it starts.
+func awaitStartupChecks(b *testing.B, i *keywardtest.Installation) {
+	i.Await("the server to become idle", func() bool {
+		before := keywardtest.CPUTime(b, i.PID())
+		time.Sleep(time.Second)
+		return keywardtest.CPUTime(b, i.PID())-before < 20*time.Millisecond
+	})
 }
 
 // listWatcher reads a command's output. It samples the command's memory, because Rusage.Maxrss would
