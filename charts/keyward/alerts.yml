@@ -1,5 +1,6 @@
 # Alerts for Prometheus, which must scrape keyward as job "keyward".
 # Each runbook annotation is the path of the alert's entry in the manual.
+# The scope annotation comes from a separate query, so that alerts also fire without the info metrics.
 groups:
   - name: keyward-failures
     rules:
@@ -46,6 +47,9 @@ groups:
         labels: {severity: page}
         annotations:
           summary: 'Custom key store {{ $labels.key_store }} could not connect: {{ $labels.code }}. Its keys cannot be used.'
+          scope: &key-store-scope >-
+            {{ with printf "keyward_key_store_scope_info{key_store=%q}" $labels.key_store | query }}{{ with first . -}}
+            Account {{ .Labels.account }}, Region {{ .Labels.region }}{{ end }}{{ end }}
           runbook: docs/troubleshooting/alerts.md#keystorefailed
       - alert: KeyStoreDisconnected
         expr: keyward_key_store_state{state="DISCONNECTED"} == 1
@@ -53,6 +57,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: Custom key store {{ $labels.key_store }} is disconnected. Its keys cannot be used.
+          scope: *key-store-scope
           runbook: docs/troubleshooting/alerts.md#keystoredisconnected
       - alert: KeyStoreCutOff
         expr: keyward_key_store_reachable_hsms == 0
@@ -60,6 +65,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: Custom key store {{ $labels.key_store }} is CONNECTED, but KMS cannot use any of its HSMs. Its keys cannot be used.
+          scope: *key-store-scope
           runbook: docs/troubleshooting/alerts.md#keystorecutoff
       - alert: NoHsm
         expr: keyward_cluster_zones == 0
@@ -67,6 +73,9 @@ groups:
         labels: {severity: page}
         annotations:
           summary: Cluster {{ $labels.cluster }} has no active HSM. Keys in its key store cannot be used.
+          scope: &cluster-scope >-
+            {{ with printf "keyward_cluster_scope_info{cluster=%q}" $labels.cluster | query }}{{ with first . -}}
+            Account {{ .Labels.account }}, Region {{ .Labels.region }}{{ end }}{{ end }}
           runbook: docs/troubleshooting/alerts.md#nohsm
       - alert: HsmNotActive
         expr: keyward_cluster_hsms{state="DEGRADED"} > 0
@@ -74,6 +83,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: '{{ $value }} HSMs in {{ $labels.cluster }} are not active.'
+          scope: *cluster-scope
           runbook: docs/troubleshooting/alerts.md#hsmnotactive
 
   - name: keyward-early-warnings
@@ -84,12 +94,14 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: Cluster {{ $labels.cluster }} has active HSMs in only one Availability Zone. Keys cannot be created, and a single zone failure would cause an outage.
+          scope: *cluster-scope
           runbook: docs/troubleshooting/alerts.md#hsmsinonezone
       - alert: SessionsExhausted
         expr: increase(keyward_key_store_refused_operations_total[5m]) > 0
         labels: {severity: ticket}
         annotations:
           summary: Operations in custom key store {{ $labels.key_store }} failed, because all its sessions were busy.
+          scope: *key-store-scope
           runbook: docs/troubleshooting/alerts.md#sessionsexhausted
       - alert: NoRecentBackup
         expr: keyward_cluster_backup_age_seconds > 26 * 3600
@@ -97,6 +109,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: Cluster {{ $labels.cluster }} has not been backed up for more than a day.
+          scope: *cluster-scope
           runbook: docs/troubleshooting/alerts.md#norecentbackup
       - alert: InstallationNotBackedUp
         expr: time() + keyward_clock_ahead_seconds - keyward_last_backup_timestamp_seconds > 2 * 86400
@@ -146,18 +159,21 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: A subnet of {{ $labels.cluster }} has {{ $value }} free IP addresses. The key store may be unable to reconnect.
+          scope: *cluster-scope
           runbook: docs/troubleshooting/alerts.md#subnetnearlyfull
       - alert: KmsuserNearLockOut
         expr: keyward_kmsuser_wrong_passwords >= 3
         labels: {severity: ticket}
         annotations:
           summary: kmsuser has had {{ $value }} consecutive failed logins in {{ $labels.cluster }}. The fifth failure locks the user.
+          scope: *cluster-scope
           runbook: docs/troubleshooting/alerts.md#kmsusernearlockout
       - alert: HsmUserNearLockOut
         expr: keyward_hsm_user_wrong_passwords >= 3
         labels: {severity: ticket}
         annotations:
           summary: An HSM user has had {{ $value }} consecutive failed logins in {{ $labels.cluster }}. The fifth failure locks the user.
+          scope: *cluster-scope
           runbook: docs/troubleshooting/alerts.md#hsmusernearlockout
       - alert: ConnectionsNearlyExhausted
         expr: keyward_connections > 0.8 * keyward_max_connections
@@ -187,7 +203,7 @@ groups:
             unless keyward_ending_remaining_seconds{kind="imported-material"} < 7 * 86400 - 600
         labels: {severity: ticket}
         annotations:
-          summary: 'An item of type {{ $labels.kind }} expires in {{ $value | humanizeDuration }}. Run keyward doctor to identify it and see what to do.'
+          summary: 'An item of type {{ $labels.kind }} expires in {{ $value | humanizeDuration }}. Run keyward doctor --all to identify it and see what to do.'
           runbook: docs/troubleshooting/alerts.md#endingsoon
       - alert: KeyDeletionScheduled
         expr: min(keyward_ending_remaining_seconds{kind="key-deletion"})
@@ -225,6 +241,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: The cluster certificate of {{ $labels.cluster }}, or its trust anchor, expires in {{ $value | humanizeDuration }}.
+          scope: *cluster-scope
           runbook: docs/troubleshooting/alerts.md#clustercertificateexpires
       - alert: EndpointCertificateExpires
         # Certificates by ACME may last only a day. They are renewed when a third of their lifetime is left.
@@ -315,6 +332,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: External key store {{ $labels.key_store }} is CONNECTED, but its proxy fails the health checks of {{ $labels.instance }}. Its keys cannot be used.
+          scope: *key-store-scope
           runbook: docs/troubleshooting/alerts.md#proxyunhealthy
       - alert: ExternalCallsFail
         # An invalid ciphertext is the caller's fault.
@@ -325,12 +343,14 @@ groups:
         labels: {severity: page}
         annotations:
           summary: More than 5% of requests to the proxy of external key store {{ $labels.key_store }} fail.
+          scope: *key-store-scope
           runbook: docs/troubleshooting/alerts.md#externalcallsfail
       - alert: ExternalKeyReplaced
         expr: max by (key_store) (keyward_xks_replaced_keys) > 0
         labels: {severity: page}
         annotations:
-          summary: '{{ $value }} external keys of key store {{ $labels.key_store }} were replaced and cannot decrypt existing data. Run keyward doctor to list them.'
+          summary: '{{ $value }} external keys of key store {{ $labels.key_store }} were replaced and cannot decrypt existing data. Run keyward doctor --all to list them.'
+          scope: *key-store-scope
           runbook: docs/troubleshooting/alerts.md#externalkeyreplaced
       - alert: KeyManagerNotActive
         expr: max by (key_store, state) (keyward_xks_key_managers{state!="ACTIVE"}) > 0
@@ -338,6 +358,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: '{{ $value }} key managers of external key store {{ $labels.key_store }} are {{ $labels.state }}.'
+          scope: *key-store-scope
           runbook: docs/troubleshooting/alerts.md#keymanagernotactive
       - alert: ProxyCertificateExpires
         # A certificate with a short lifetime is "later" even in its last ten days.
@@ -348,6 +369,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: The proxy certificate of external key store {{ $labels.key_store }} expires in {{ $value | humanizeDuration }}. Its keys cannot be used after that.
+          scope: *key-store-scope
           runbook: docs/troubleshooting/alerts.md#proxycertificateexpires
       - alert: ProxyCertificateEndsSoon
         # The lifetime is unknown here. A certificate for one day has eight hours left when ACME clients renew it.
@@ -355,6 +377,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: The proxy certificate of external key store {{ $labels.key_store }} expires in {{ $value | humanizeDuration }}. Its keys cannot be used after that.
+          scope: *key-store-scope
           runbook: docs/troubleshooting/alerts.md#proxycertificateendssoon
 
   - name: keyward-proxies # of keyward xks-proxy

@@ -34,6 +34,7 @@ type adminCommand struct {
 	Explain       access.ExplainCommand `cmd:"" group:"accounts" help:"Explain why a request would be allowed or denied."`
 	Key           access.KeyCommand     `cmd:"" group:"accounts" help:"List KMS keys, show who can use one, or reset its policy."`
 	HandOver      access.HandOver       `cmd:"" group:"accounts" name:"hand-over" help:"Replace the initial access key with your own admin user."`
+	OpenSession   access.OpenSession    `cmd:"" group:"accounts" help:"Use a seal to work in another account for an hour."`
 	Recover       access.RecoverCommand `cmd:"" group:"accounts" help:"Create a root user access key if you are locked out."`
 	Env           access.EnvCommand     `cmd:"" group:"accounts" help:"Print the variables of an env file for a shell."`
 

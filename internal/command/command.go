@@ -104,6 +104,7 @@ var groups = kong.Groups{
 	"limits":   "Quotas and limits:",
 	"outages":  "Database outages:",
 	"log":      "Logging:",
+	"scope":    "What to examine:",
 }
 
 // NewParser returns the parser of the command line. After it has printed the help or the version, it panics with an ExitStatus.

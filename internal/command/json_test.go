@@ -16,7 +16,7 @@ var withoutJSON = []string{
 	"cloudhsm-cli", "key-store exec", // JSON as in AWS's tool
 
 	"dev", "setup", "demo", "console", "login", "logout", "attest", "load", "completion", "help", "version", "pkcs11 serve",
-	"clock advance", "clock confirm", "drill start", "drill hint",
+	"admin open-session", "clock advance", "clock confirm", "drill start", "drill hint",
 	"key-store connect", "key-store reset-password", "key-store delete-orphans", "key-store move", "key-store sign",
 	"wait key-store", "wait cluster", "wait hsm", "wait hsms", "wait backup",
 	"xks-proxy init", "xks-proxy create-key", "xks-proxy accept-key", "xks-proxy disable", "xks-proxy enable",

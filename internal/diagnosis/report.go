@@ -33,6 +33,8 @@ type Report struct {
 	Overloaded bool `json:"overloaded,omitempty"`
 	// OtherRegions were not examined, but have failing calls.
 	OtherRegions []FailingRegion `json:"otherRegions,omitempty"`
+	// OtherScopes are in use, but were not examined. Only the doctor fills them in. They do not affect Status.
+	OtherScopes []ScopeSummary `json:"otherScopes,omitempty"`
 	// Unchecked lists skipped optional checks, in addition to those of each key store.
 	Unchecked []Unknown `json:"unchecked,omitempty"`
 	// Endings has everything that ends on a date. Only `keyward doctor --expirations` fills it in.

@@ -48,7 +48,7 @@ func TestReportsMatchTheSchema(t *testing.T) {
 // Reports have every property of the schema, including optional ones.
 func TestNoPropertyIsRemoved(t *testing.T) {
 	promised := readSchema(t)
-	actual, err := jsonschema.For[diagnosis.Report](nil)
+	actual, err := jsonschema.For[diagnosis.Survey](nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,6 +59,9 @@ func compareProperties(t *testing.T, root, promised, actual *jsonschema.Schema) 
 	t.Helper()
 	if promised.Items != nil {
 		promised, actual = promised.Items, actual.Items
+	}
+	if promised.Ref == "#" { // the reports of a survey
+		return
 	}
 	if name := promised.Ref; name != "" {
 		promised = root.Defs[name[len("#/$defs/"):]]

@@ -2,9 +2,11 @@ package installation
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"keyward/internal/base/fault"
+	"keyward/internal/base/hardening"
 	"keyward/internal/base/rootkey"
 )
 
@@ -13,6 +15,7 @@ import (
 const (
 	purposeReturnKeys  = "returning keys to "
 	purposeResetPolicy = "resetting a key policy in "
+	purposeOpenSession = "opening an account session in "
 )
 
 // requestLifetime limits how long a captured request can be replayed.
@@ -27,6 +30,31 @@ func (e expiry) isExpired() bool { return time.Now().After(e.Expires) }
 
 // bind binds a purpose to one installation. Its restored copies have the same root key.
 func (r LastRestore) bind(purpose string) string { return purpose + string(r.Mark) }
+
+// RequestSealer encrypts requests to one installation.
+type RequestSealer struct {
+	root    *rootkey.Ring
+	restore LastRestore
+}
+
+// NewRequestSealer unlocks the root key. The installation may be running.
+func NewRequestSealer(ctx context.Context, c Config) (*RequestSealer, error) {
+	if err := hardening.Process(); err != nil {
+		return nil, err
+	}
+
+	seals, err := ReadSeals(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+
+	i, err := Open(ctx, c, Options{Mode: Read})
+	if err != nil {
+		return nil, err
+	}
+	restore, err := i.LastRestore(ctx)
+	return &RequestSealer{root: seals.Key(), restore: restore}, errors.Join(err, i.Close())
+}
 
 // openRequest decrypts a sealed request. It accepts only the newest secret of the root key, so that
 // a rotation locks out an attacker who has an earlier secret.

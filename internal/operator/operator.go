@@ -112,7 +112,9 @@ type PeopleService struct {
 	Secrets     KnownSecrets
 	// EarlierNodes reports whether a node of a release up to 0.4.0 runs.
 	EarlierNodes func(context.Context) (bool, error)
-	reviews      review.Queue
+	// OpenSealProof decrypts OpenAccountSessionInput.SealProof, and returns the account that it is for.
+	OpenSealProof func(ctx context.Context, sealed []byte) (account string, err error)
+	reviews       review.Queue
 }
 
 // TrailService has the operations on events.
@@ -148,6 +150,7 @@ type DoctorService struct {
 	SelfChecks  SelfChecks
 	Exposure    ExposureTracker
 	LostChanges LostChanges
+	Scopes      Scopes
 	Files       Files
 	// HardwareRisk returns a warning if only TPMs and devices unlock the root key, or "".
 	HardwareRisk func(context.Context) (string, error)
@@ -192,6 +195,10 @@ type Stores interface {
 	RandomOf(ctx context.Context, scope arn.Scope, storeID string, n int) ([]byte, error)
 	// CheckProxy checks the proxy of an external key store, if it is connected.
 	CheckProxy(ctx context.Context, scope arn.Scope, storeID string) (h keystore.ProxyHealth, connected bool)
+	// ProxyCondition returns the key managers of a proxy's last health check, or nil if it has failed.
+	ProxyCondition(storeID string) (certificateEnd *time.Time, managers []xks.KeyManager)
+	// ReplacedKeys counts the keys of an external key store that cannot decrypt their test ciphertexts.
+	ReplacedKeys(storeID string) int
 	// AcceptKey lets a key of an external key store encrypt with its present external key.
 	AcceptKey(ctx context.Context, call *operation.Call, k *keys.Key) (changed bool, err error)
 	// ClusterOf returns the ID of the cluster of a key's store, or fault.ErrNotFound.
@@ -245,6 +252,8 @@ type Trail interface {
 	OtherRegions(ctx context.Context, scope arn.Scope) ([]string, error)
 	// FailuresInOtherRegions returns the latest failed calls in each of the account's other Regions.
 	FailuresInOtherRegions(ctx context.Context, scope arn.Scope, first, last int64) (map[string]*cloudtrail.Failures, error)
+	// FailuresBetween returns the latest failed calls of a scope within a range of minutes, or nil.
+	FailuresBetween(ctx context.Context, scope arn.Scope, first, last int64) (*cloudtrail.Failures, error)
 	// KeyUses returns who used a key from one day to another, and since when uses are counted.
 	KeyUses(ctx context.Context, scope arn.Scope, keyID string, first, last int64) (all []cloudtrail.KeyUse, since time.Time, err error)
 	// DayTotals is like KeyUses, but returns the sum of all keys for each day, the oldest first.
@@ -294,6 +303,8 @@ func (g *Groups) table() []operation.Row {
 	return []operation.Row{
 		operation.Write("CreateAccount", g.People.createAccount, "AccountId", "AccountName", "RootAccessKey"),
 		operation.Read("ListAccounts", g.People.listAccounts, "NextToken"),
+		operation.Write("OpenAccountSession", g.People.openAccountSession, "AccountId"),
+		inAccount(needing(operation.Read("ListScopes", g.Doctor.listScopes, "KeyId", "CustomKeyStoreId"), scopeActions...)),
 		inAccount(operation.Read("ListSignInProviders", g.People.listSignInProviders).WithoutSignature()),
 		inAccount(operation.Read("BeginSignIn", g.People.beginSignIn, "ProviderId").WithoutSignature()),
 		inAccount(operation.Read("RedeemSignInCode", g.People.redeemSignInCode, "ProviderId", "RedirectUri").WithoutSignature()),
@@ -340,7 +351,7 @@ func (g *Groups) table() []operation.Row {
 		inAccount(g.HSMs.likeListMachines(operation.Read("ListHsmMachines", g.HSMs.listHsmMachines))),
 		operation.Read("ListCopies", g.HSMs.listCopies, "BackupId"),
 		setCurrent(operation.Read("LocateKey", g.Keys.locateKey, "KeyId", "Label", "OnlyFiles")),
-		setCurrent(operation.Read("TraceCiphertext", g.Keys.traceCiphertext)),
+		setCurrent(operation.Read("TraceCiphertext", g.Keys.traceCiphertext, "AccountId")),
 		setCurrent(operation.Write("ReturnKeys", g.Keys.returnKeys, "DryRun", "Username")),
 		setCurrent(operation.Write("ResetKeyPolicy", g.Keys.resetKeyPolicy)),
 		operation.Write("ForgetBackupFiles", g.Installation.forgetBackupFiles, "FileIds"),

@@ -183,7 +183,7 @@ func (r *keyReturn) finishCluster(ctx context.Context, out *ReturnKeysOutput) er
 	case !r.dryRun:
 		out.HsmLoginFailed = c.noLogin != ""
 		if err := r.hsms.Restored(ctx, c.ID); err != nil {
-			r.Log.Warn("returned keys stay unavailable until the next inventory", "cluster", c.ID, "error", err)
+			r.Log.Warn("returned keys stay unavailable until the next inventory", "cluster", c.ID, c.Scope.LogAttr(), "error", err)
 		}
 	case slices.ContainsFunc(out.Keys, func(k ReturnedKey) bool { return k.NeedsHsmLogin }):
 		users, err := r.hsms.usersOf(ctx, c.Cluster)

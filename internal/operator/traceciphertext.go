@@ -12,6 +12,8 @@ import (
 // TraceCiphertextInput has the ciphertextKeyToken from the event of a failed call.
 type TraceCiphertextInput struct {
 	Token []byte
+	// AccountId is the account in which the call failed. The default is the caller's.
+	AccountId *string
 }
 
 // TraceCiphertextOutput says whether the installation lacks the key of a ciphertext that it has issued.
@@ -38,7 +40,11 @@ func (s *KeyService) traceCiphertext(
 		return &TraceCiphertextOutput{}, err
 	}
 
-	return s.traceDeletion(ctx, c.Scope, id)
+	failedIn := c.Scope
+	if in.AccountId != nil {
+		failedIn.Account = *in.AccountId
+	}
+	return s.traceDeletion(ctx, failedIn, id)
 }
 
 // traceDeletion searches the other Regions of the caller's account, and the other accounts in its Region.

@@ -340,6 +340,7 @@ func (i *core) operator(people *sts.SignIn) operation.Service {
 		HSMs: operator.HSMService{Records: i.data.DB, Clusters: i.clusters, Stores: i.stores, HSMs: i.hsms, Machines: i.machines, Restored: i.keysRestored},
 		People: operator.PeopleService{
 			FirstRegion: i.data.Home.Region, Identity: i.identity, SignIn: people, Refusals: i.refusals, Secrets: secrets, EarlierNodes: i.kind.earlierNodes,
+			OpenSealProof: i.data.OpenSealProof,
 		},
 		Trail: operator.TrailService{Trail: i.trail, SelfChecks: i.selfCheck, Serving: func() bool { return !i.stopping.Load() && !i.calls.IsClosed() }},
 		Installation: operator.InstallationService{
@@ -348,8 +349,8 @@ func (i *core) operator(people *sts.SignIn) operation.Service {
 			Settings: i.common.Settings, Exposure: i.exposure,
 		},
 		Doctor: operator.DoctorService{
-			Exposure: i.exposure,
-			Secrets:  secrets, Disks: i.disks, SelfChecks: i.selfCheck, LostChanges: losses.Reports{Data: i.data}, Files: i.files,
+			Exposure: i.exposure, Scopes: i.data.DB,
+			Secrets: secrets, Disks: i.disks, SelfChecks: i.selfCheck, LostChanges: losses.Reports{Data: i.data}, Files: i.files,
 			HardwareRisk: i.data.HardwareRisk, ProxyWarnings: i.proxyWarnings, OwnEndings: i.ownEndings,
 			Within: func(c *operation.Call) aws.HTTPClient { return i.handler.Within(c) }, // the handler is made from this service
 		},

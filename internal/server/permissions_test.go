@@ -41,6 +41,9 @@ var handlerChecks = map[string]string{
 	"ListKeyAccess":        "Also needs `kms:GetKeyPolicy` and `kms:ListGrants` on the key.",
 	"ListKeyInventory":     "Lists only what the caller may read with other operations.",
 	"ListLockedKeys":       "Callers with the installation-wide permission see the keys of all accounts.",
+	"ListScopes": "Lists only the Regions in which the caller has these permissions. " +
+		"Callers with the installation-wide permission see all accounts.",
+	"OpenAccountSession": "The session can only run the doctor's checks, unless the request is made with a seal.",
 	"ListWarnings": "The management account also gets warnings about the installation. " +
 		"Callers with the installation-wide permission see the affected keys, grantees and missing IAM actions in all accounts.",
 	"RevokeSessions": "If the caller has the installation-wide permission, " +

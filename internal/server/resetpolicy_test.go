@@ -26,14 +26,14 @@ import (
 // lockSite is an installation in which tests lock keys.
 type lockSite struct {
 	*gate
-	sealer *installation.ResetSealer
+	sealer *installation.RequestSealer
 }
 
 func newLockSite(t *testing.T) *lockSite {
 	config := testConfig(t)
 	g := newGateWith(t, config)
 
-	sealer := must.Value(installation.NewResetSealer(t.Context(), installation.Config{Data: config.Data}))(t)
+	sealer := must.Value(installation.NewRequestSealer(t.Context(), installation.Config{Data: config.Data}))(t)
 	return &lockSite{gate: g, sealer: sealer}
 }
 
@@ -95,11 +95,11 @@ func (s *lockSite) send(as aws.Config, sealed []byte) (out operator.ResetKeyPoli
 // prepare returns the request that follows a dry run.
 func (s *lockSite) prepare(request operator.PolicyReset) []byte {
 	request.DryRun = true
-	plan := must.Value(s.send(s.adminConfig(), must.Get(s.sealer.Seal(request))))(s)
+	plan := must.Value(s.send(s.adminConfig(), must.Get(s.sealer.SealReset(request))))(s)
 
 	request.DryRun = false
 	request.Version = plan.Version
-	return must.Get(s.sealer.Seal(request))
+	return must.Get(s.sealer.SealReset(request))
 }
 
 func (s *lockSite) reset(request operator.PolicyReset) operator.ResetKeyPolicyOutput {
@@ -176,7 +176,7 @@ func TestResetNeedsSealAndPermission(t *testing.T) {
 
 	valid := s.prepare(operator.PolicyReset{Key: key})
 	plain := fmt.Appendf(nil, `{"Expires": "2999-01-01T00:00:00Z", "Key": %q, "Version": 1}`, key)
-	foreign := must.Get(newLockSite(t).sealer.Seal(operator.PolicyReset{Key: key, Version: 1}))
+	foreign := must.Get(newLockSite(t).sealer.SealReset(operator.PolicyReset{Key: key, Version: 1}))
 	otherPurpose := must.Get(s.data.Root.Seal("returning keys to ", plain))
 	expired := must.Get(s.data.Root.Seal("resetting a key policy in ",
 		[]byte(strings.Replace(string(plain), "2999", "2020", 1))))
@@ -325,7 +325,7 @@ func TestKeysThatCannotBeReset(t *testing.T) {
 		edited:         "KMSInvalidStateException",
 	} {
 		request := operator.PolicyReset{Key: name, Force: true, Version: 1}
-		_, err := s.send(s.adminConfig(), must.Get(s.sealer.Seal(request)))
+		_, err := s.send(s.adminConfig(), must.Get(s.sealer.SealReset(request)))
 		s.refusedWith(code, err)
 	}
 }

@@ -3,6 +3,7 @@ package arn
 
 import (
 	"fmt"
+	"log/slog"
 	"strings"
 )
 
@@ -13,6 +14,11 @@ const Partition = "aws"
 type Scope struct {
 	Account string // 12 digits
 	Region  string // for example "us-east-1"
+}
+
+// LogAttr returns the attributes "account" and "region" for a log line.
+func (s Scope) LogAttr() slog.Attr {
+	return slog.Group("", "account", s.Account, "region", s.Region)
 }
 
 // ARN holds the parts of an Amazon Resource Name after the leading "arn".

@@ -111,7 +111,7 @@ func (c *resetPolicyCommand) connect(
 	if err != nil {
 		return nil, err
 	}
-	sealer, err := installation.NewResetSealer(ctx, config)
+	sealer, err := installation.NewRequestSealer(ctx, config)
 	if err != nil {
 		return nil, c.Explain(env, resetting, err)
 	}
@@ -121,7 +121,7 @@ func (c *resetPolicyCommand) connect(
 	}
 
 	return func(request operator.PolicyReset) (*policyReset, error) {
-		sealed, err := sealer.Seal(request)
+		sealed, err := sealer.SealReset(request)
 		if err != nil {
 			return nil, err
 		}

@@ -13,7 +13,10 @@ func collapseAdvice(r diagnosis.Report) (_ diagnosis.Report, summary string) {
 	if !slices.ContainsFunc(r.Installation, func(c diagnosis.Check) bool { return c.Name == diagnosis.CheckStart }) {
 		return r, ""
 	}
+	return removeAdvice(r)
+}
 
+func removeAdvice(r diagnosis.Report) (_ diagnosis.Report, summary string) {
 	var forInstallation, forClusters []diagnosis.Check
 	forInstallation, r.Installation = partition(r.Installation, isAdvice)
 	forClusters, r.Clusters = partition(r.Clusters, isAdvice)

@@ -26,8 +26,11 @@ import (
 
 // Command is `keyward doctor`.
 type Command struct {
-	KeyStore    string `help:"Examine only this key store." absent:"all in the account and Region" placeholder:"ID|NAME"`
-	Key         string `help:"Examine this KMS key and its key store: a key ID, ARN or alias." placeholder:"KEY"`
+	KeyStore    string `group:"scope" xor:"store" help:"Examine only this key store. An ID is found in any account and Region." absent:"all in the account and Region" placeholder:"ID|NAME"`
+	Key         string `group:"scope" xor:"key" help:"Examine this KMS key and its key store: an alias, or a key ID or ARN of any account and Region." placeholder:"KEY"`
+	All         bool   `group:"scope" xor:"store,key,account,way" help:"Examine every account and Region in use. Outside the management account, examine all Regions of your account."`
+	Account     string `group:"scope" xor:"account" help:"Examine this account. Requires keyward:OpenAccountSession, and with --fix also a seal." absent:"your own" placeholder:"NUMBER"`
+	Region      string `group:"scope" help:"Examine this Region." absent:"the shell's" placeholder:"REGION"`
 	JSON        bool   `name:"json" xor:"output" help:"Print the report as JSON."`
 	Production  bool   `help:"Also check production readiness, including TLS, backups, alerts and seals (the ways to unlock the root key)."`
 	Endings     bool   `name:"expirations" aliases:"endings" help:"List all expiration dates, such as those of certificates, even if they are far in the future. Alias: --endings."`
@@ -40,6 +43,10 @@ type Command struct {
 	adopted bool // the data directory has replaced the shell's AWS environment
 	fixed   bool // --fix has run
 	host    target.Examiner
+
+	own   aws.Config // the caller's endpoint and credentials
+	moved bool       // the account or Region is not the shell's
+	guest bool       // the account is not the caller's, but Account
 
 	ownerFlags []string // see operator.CheckInstallationOutput
 
@@ -58,12 +65,14 @@ func (*Command) Help() string {
 		"In a root shell, it examines the installed service. \"keyward status\" is an alias. " +
 		"If you have the keyward:CheckInstallation permission, it also checks the seal, " +
 		"the last backup and the TLS certificate. " +
+		"It mentions other accounts and Regions that report a failure, but only --all examines them. " +
 		"The exit status is 0 if everything is healthy, 1 if a key store is broken or clients call an unusable key, " +
 		"3 if something is at risk, and 4 if a check could not be completed."
 }
 
-// Run examines the key stores of one account and Region.
+// Run examines the key stores of one account and Region, or of all.
 func (c *Command) Run(ctx context.Context, env target.Env) error {
+	c.host = env.Target
 	account, err := c.account(ctx, &env)
 	if err != nil {
 		_ = env.ReportEarly(c, err)
@@ -72,7 +81,9 @@ func (c *Command) Run(ctx context.Context, env target.Env) error {
 		}
 		return cli.ExitStatus(cli.StatusUnexamined)
 	}
-	c.host = env.Target
+	if c.All {
+		return c.examineAll(ctx, env)
+	}
 	if c.Watch {
 		return c.watch(ctx, env, account)
 	}
@@ -81,7 +92,11 @@ func (c *Command) Run(ctx context.Context, env target.Env) error {
 
 func (c *Command) account(ctx context.Context, env *target.Env) (account aws.Config, err error) {
 	dir := c.Dir(*env)
-	if account, c.adopted, err = c.FindAccount(ctx, env); c.adopted {
+	if c.own, c.adopted, err = c.FindAccount(ctx, env); err != nil {
+		return aws.Config{}, err
+	}
+
+	if account, err = c.enterScope(ctx, *env); err == nil && c.adopted && !c.All {
 		_, _ = fmt.Fprintf(env.Stderr, "Examining Region %s of the installation in %s.\n", terminal.Visible(account.Region), terminal.Visible(dir))
 	}
 	return account, err
@@ -105,6 +120,7 @@ func (c *Command) once(ctx context.Context, env target.Env, account aws.Config) 
 	case !slices.ContainsFunc(found.Parts(), func(k diagnosis.KeyStore) bool { return len(k.Repair) > 0 }):
 	case c.Fix:
 		return c.fix(ctx, env, account, hsms, found)
+	case c.moved: // the report says how to run the commands
 	case env.Target.RepairHint() != "" && !c.JSON:
 		_, _ = fmt.Fprintln(env.Stderr, "\nhint:", env.Target.RepairHint())
 	case c.adopted && !c.JSON:
@@ -117,10 +133,28 @@ func (c *Command) print(env target.Env, found diagnosis.Report) error {
 	if c.JSON {
 		return cli.PrintJSON(env.Stdout, found)
 	}
-	return Print(env.Stdout, found, PrintOptions{
+
+	options := c.printOptions(env)
+	if c.moved {
+		options.PrepareShell = c.prepareShell(found.Region)
+	}
+	return Print(env.Stdout, found, options)
+}
+
+func (c *Command) printOptions(env target.Env) PrintOptions {
+	return PrintOptions{
 		Colour:     cli.IsTerminal(env.Stdout) && env.Getenv("NO_COLOR") == "",
 		ShowAdvice: c.Production,
-	})
+		Data:       c.dataFlag(),
+	}
+}
+
+// dataFlag returns the value of --data if the operator has specified it.
+func (c *Command) dataFlag() string {
+	if c.adopted {
+		return c.Data
+	}
+	return ""
 }
 
 // printFailure prints why there is no diagnosis. With --json, it also prints the report, which contains the error.
@@ -170,8 +204,10 @@ func isWell(found diagnosis.Report) bool {
 const clearScreen = "\x1b[H\x1b[2J"
 
 // outcome returns the exit status for a report, or nil if everything is well.
-func outcome(found diagnosis.Report) error {
-	switch found.OverallStatus() {
+func outcome(found diagnosis.Report) error { return exitStatus(found.OverallStatus()) }
+
+func exitStatus(status string) error {
+	switch status {
 	case diagnosis.StateBroken:
 		return cli.ExitStatus(cli.StatusBroken)
 	case diagnosis.StateAtRisk:
@@ -183,10 +219,14 @@ func outcome(found diagnosis.Report) error {
 	}
 }
 
-// hsms asks the HSMs with the login in the environment.
-func (c *Command) hsms(env target.Env, account aws.Config) *hsmadmin.HSMs {
+// hsms asks the HSMs with the login in the environment. Without one, it leaves another account's HSMs
+// to the API, because this host may have neither a route to them nor a client certificate.
+func (c *Command) hsms(env target.Env, account aws.Config) gather.HSMs {
 	hsms := hsmadmin.NewCLI(env.Env, c.CloudhsmCli).HSMs()
 	hsms.Administrator = !c.NoHsmLogin && hsmadmin.HasAdminLogin(env.Env)
+	if c.guest && !hsms.Administrator {
+		return nil
+	}
 	hsms.CheckLoginScope = func(ctx context.Context, cluster string) error {
 		return c.checkLoginScope(ctx, env, account, cluster)
 	}
@@ -194,22 +234,33 @@ func (c *Command) hsms(env target.Env, account aws.Config) *hsmadmin.HSMs {
 }
 
 // examine diagnoses the key stores and checks the installation.
-func (c *Command) examine(ctx context.Context, account aws.Config, hsms *hsmadmin.HSMs) (diagnosis.Report, error) {
+func (c *Command) examine(ctx context.Context, account aws.Config, hsms gather.HSMs) (diagnosis.Report, error) {
+	addOtherScopes := c.searchOtherScopes(ctx)
+
 	found, err := c.diagnose(ctx, account, hsms, gather.Subject{Store: c.KeyStore, Key: c.Key})
 	if err != nil {
 		found.Region = account.Region
 		return found.WithError(err), err
 	}
+
+	c.addInstallation(ctx, account, &found)
+	addOtherScopes(&found)
+	found.Status = found.OverallStatus()
+	return found, nil
+}
+
+// addInstallation adds what does not belong to key stores and their clients.
+func (c *Command) addInstallation(ctx context.Context, account aws.Config, found *diagnosis.Report) {
 	addLockedKeys := c.searchLockedKeys(ctx, account)
-	checks, warnings := c.examineInstallation(ctx, account)
-	found.Installation = append(found.Installation, c.host.Examine(ctx, account, checks, c.Production)...)
+	checks, warnings := c.examineInstallation(ctx, c.own)
+	found.Installation = append(found.Installation, c.host.Examine(ctx, c.own, checks, c.Production)...)
 	found.Warnings = append(found.Warnings, c.host.WithPublicURL(warnings)...)
 	if len(checks) == 0 && account.BaseEndpoint != nil {
 		found.Unchecked = append(found.Unchecked, diagnosis.Skipped("installation", "the installation",
 			"this requires keyward:CheckInstallation in the management account"))
 	}
-	c.addEndings(ctx, account, &found)
-	addLockedKeys(&found)
+	c.addEndings(ctx, account, found, func(e diagnosis.Ending) bool { return !c.All || !hasScope(e) })
+	addLockedKeys(found)
 	found.Installation = diagnosis.LinkManuals(found.Installation)
 
 	if c.Key != "" || c.KeyStore != "" {
@@ -217,15 +268,24 @@ func (c *Command) examine(ctx context.Context, account aws.Config, hsms *hsmadmi
 			"other keys, clusters and Regions", "omit --key and --key-store"))
 	}
 	found.CompleteSealCommands(c.ownerFlags, c.host.SealCommand)
-	found.Status = found.OverallStatus()
-	return found, nil
 }
 
-func (c *Command) diagnose(ctx context.Context, account aws.Config, hsms *hsmadmin.HSMs, about gather.Subject) (diagnosis.Report, error) {
+func (c *Command) diagnose(ctx context.Context, account aws.Config, hsms gather.HSMs, about gather.Subject) (diagnosis.Report, error) {
 	if found, err := requireDatabase(ctx, account); err != nil {
 		return found, err
 	}
-	facts, err := gather.Facts(ctx, gather.Config{AWS: account, HSMs: hsms, Tool: c.tool(), AdminPassword: hsmadmin.AdminPassword}, about)
+	config := gather.Config{AWS: account, HSMs: hsms, Tool: c.tool(), AdminPassword: hsmadmin.AdminPassword}
+	if c.guest {
+		config.Operator = c.own.Credentials
+	}
+	if c.guest && !c.Fix && !c.fixed {
+		config.NoKeyTest = &diagnosis.Missing{
+			Why:    "using another account's key requires a seal",
+			Remedy: doctorCommand(c.dataFlag(), c.Account, account.Region, "--key", about.Key, "--fix"),
+		}
+	}
+
+	facts, err := gather.Facts(ctx, config, about)
 	if full, ok := checkDisk(ctx, account, err); ok {
 		return diagnosis.Report{}, cli.Hinted(fmt.Errorf("%w\n%s", err, full.Text), full.Repair[0].Purpose)
 	}

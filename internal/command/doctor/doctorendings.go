@@ -3,6 +3,7 @@ package doctor
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
@@ -15,14 +16,16 @@ import (
 )
 
 // addEndings adds the warnings about what ends on a date to a report, or with --expirations the whole list.
-func (c *Command) addEndings(ctx context.Context, account aws.Config, found *diagnosis.Report) {
+func (c *Command) addEndings(
+	ctx context.Context, account aws.Config, found *diagnosis.Report, belongs func(diagnosis.Ending) bool,
+) {
 	var listed operator.ListEndingsOutput
 	required := c.Endings
 	if account.BaseEndpoint != nil {
 		ctx, cancel := context.WithTimeout(ctx, checksTimeout)
 		defer cancel()
 		err := operatorclient.New(account).Call(ctx, "ListEndings", &operator.ListEndingsInput{}, &listed)
-		mayBeKeyward := len(found.Installation) > 0 || gather.Throttled(err) || errors.Is(err, context.DeadlineExceeded)
+		mayBeKeyward := c.All || len(found.Installation) > 0 || gather.Throttled(err) || errors.Is(err, context.DeadlineExceeded)
 		if err != nil && !target.IsUnavailable(err) && mayBeKeyward {
 			required = true
 		}
@@ -36,6 +39,7 @@ func (c *Command) addEndings(ctx context.Context, account aws.Config, found *dia
 	for _, e := range listed.Endings {
 		all = append(all, diagnosis.Ending(e))
 	}
+	all = slices.DeleteFunc(all, func(e diagnosis.Ending) bool { return !belongs(e) })
 	found.Installation = append(found.Installation, found.EndingChecks(all, c.Endings)...)
 	if listed.Problem != nil {
 		found.Installation = append(found.Installation, diagnosis.Check{

@@ -22,7 +22,7 @@ import (
 )
 
 // fix repairs all key stores and keys, and examines them again.
-func (c *Command) fix(ctx context.Context, env target.Env, account aws.Config, hsms *hsmadmin.HSMs, found diagnosis.Report) error {
+func (c *Command) fix(ctx context.Context, env target.Env, account aws.Config, hsms gather.HSMs, found diagnosis.Report) error {
 	ctx, release := cli.HoldSignals(ctx)
 	defer release()
 

@@ -31,7 +31,7 @@ func (c *Command) checkLoginScope(ctx context.Context, env target.Env, account a
 
 	id := aws.ToString(stores[cluster].CustomKeyStoreId)
 	prompted := id != "" && id == c.promptedStore
-	if len(stores) == 1 || prompted || matchesStoredPassword(env, stores[cluster]) {
+	if len(stores) == 1 && !c.moved || prompted || matchesStoredPassword(env, stores[cluster]) {
 		return nil
 	}
 

@@ -37,8 +37,11 @@ var symbols = map[string]struct{ sign, colour string }{
 type printer struct {
 	out    io.Writer
 	colour bool
-	begun  bool  // something has been printed
-	err    error // the first error of out
+	data   string // PrintOptions.Data
+	shell  string // PrintOptions.PrepareShell
+	fix    string // how to get a guided repair, unless that takes the same options
+	begun  bool   // something has been printed
+	err    error  // the first error of out
 }
 
 func (p *printer) printf(format string, args ...any) {
@@ -61,29 +64,47 @@ type PrintOptions struct {
 	Colour bool
 	// ShowAdvice prints general recommendations in full, instead of a one-line summary.
 	ShowAdvice bool
+	// Data is the value of --data, for the commands that examine other accounts and Regions.
+	Data string
+	// PrepareShell is the command that must precede a repair outside of the shell's account and Region.
+	PrepareShell string
 }
 
 // Print writes a report: the verdict, then the problems by urgency, then everything else.
 func Print(out io.Writer, r diagnosis.Report, options PrintOptions) error {
-	var advice string
-	if !options.ShowAdvice {
-		r, advice = collapseAdvice(r)
+	p := &printer{out: out, colour: options.Colour, data: options.Data, shell: options.PrepareShell}
+
+	r, advice := options.collapse(r)
+	sections := p.sections(r)
+	status, where := r.OverallStatus(), checkedScope(r)
+	p.verdict(status, sections, where)
+	if status != diagnosis.StateWell || where == "" {
+		p.wrapped("  ", scopeTitle(r.Account, r.Region))
 	}
 
-	p := &printer{out: out, colour: options.Colour}
-	sections := p.sections(r)
-	p.verdict(r.OverallStatus(), sections)
-	p.wrapped("  ", "Account "+cmp.Or(r.Account, "unknown")+", Region "+r.Region)
+	p.body(sections, r.Unchecked)
+	p.advice(advice)
+	return p.err
+}
 
+func (o PrintOptions) collapse(r diagnosis.Report) (_ diagnosis.Report, advice string) {
+	if o.ShowAdvice {
+		return r, ""
+	}
+	return collapseAdvice(r)
+}
+
+func (p *printer) body(sections []section, unchecked []diagnosis.Unknown) {
 	for _, s := range sections {
 		s.print()
 	}
+	p.skipped(unchecked)
+}
 
-	p.skipped(r.Unchecked)
-	if advice != "" {
-		p.printf("\n%s %s: see keyward doctor --production\n", p.symbol(diagnosis.LabelRemark), advice)
+func (p *printer) advice(summary string) {
+	if summary != "" {
+		p.printf("\n%s %s: see keyward doctor --production\n", p.symbol(diagnosis.LabelRemark), summary)
 	}
-	return p.err
 }
 
 // warning prints a warning. If it ends with diagnosis.BeforeCommand and a command, the command can be pasted.
@@ -294,10 +315,17 @@ func (p *printer) reached(facts []diagnosis.Evidence) {
 }
 
 func (p *printer) steps(title string, steps []diagnosis.Step) {
-	if slices.ContainsFunc(steps, func(s diagnosis.Step) bool { return s.Fixable }) {
+	fixable := slices.ContainsFunc(steps, func(s diagnosis.Step) bool { return s.Fixable })
+	if fixable && p.fix != "" {
+		p.printf("\nFix   For a guided repair instead of the steps below, run:\n")
+		p.command("      ", p.fix)
+	} else if fixable {
 		p.printf("\nFix   ")
 		p.hanging("      ", "Run keyward doctor --fix with the same options for a guided repair, "+
 			"or follow these steps:")
+	}
+	if p.shell != "" && slices.ContainsFunc(steps, func(s diagnosis.Step) bool { return s.Command != "" && !s.NeedsSeal }) {
+		p.printf("\nShell For the steps below, open another shell and run:\n      %s\n", terminal.Visible(p.shell))
 	}
 	title = "\n" + title
 	last := strconv.Itoa(len(steps))
@@ -305,6 +333,9 @@ func (p *printer) steps(title string, steps []diagnosis.Step) {
 	for n, s := range steps {
 		p.printf("%s%*d. ", title, len(last), n+1)
 		title = "      "
+		if p.shell != "" && s.NeedsSeal {
+			s.Cost += " Run this step in your original shell."
+		}
 		p.hanging(indent, s.Purpose+" "+s.Cost)
 		p.stepCommands(indent, s)
 	}

@@ -1,22 +1,89 @@
 package doctor
 
 import (
+	"cmp"
 	"fmt"
-	"time"
+	"slices"
+	"strings"
 
 	"keyward/internal/base/terminal"
 	"keyward/internal/diagnosis"
 )
 
-// otherRegions prints the Regions that were not examined, but have failing calls.
-func (p *printer) otherRegions(all []diagnosis.FailingRegion) {
-	for _, other := range all {
-		p.paragraph()
-		p.heading("Region", diagnosis.LabelUnchecked, fmt.Sprintf(
-			"not checked: %s failed in %s, most recently at %s UTC. To examine that Region:",
-			count(int(other.Count), "call"), other.Region, other.Last.UTC().Format(time.TimeOnly)))
-		p.command("             ", terminal.Commandf("AWS_REGION=%s keyward doctor", other.Region))
+func scopeTitle(account, region string) string {
+	return "Account " + cmp.Or(account, "unknown") + ", Region " + region
+}
+
+// checkedScope qualifies a good verdict if the installation has, or may have, more than the report covers.
+func checkedScope(r diagnosis.Report) string {
+	unlisted := slices.ContainsFunc(r.Unchecked, func(u diagnosis.Unknown) bool { return u.Link == diagnosis.CheckScopes })
+	if len(r.OtherScopes)+len(r.OtherRegions) == 0 && !unlisted {
+		return ""
 	}
+	return " in account " + cmp.Or(r.Account, "unknown") + ", Region " + r.Region
+}
+
+// otherScopeSection has an entry for each account and Region that was not examined, but reports a failure.
+func (p *printer) otherScopeSection(r diagnosis.Report) section {
+	failing, quiet := partition(r.OtherScopes, diagnosis.ScopeSummary.Fails)
+
+	for _, other := range r.OtherRegions { // servers up to 0.10.0 report only these
+		listed := func(s diagnosis.ScopeSummary) bool { return s.Account == r.Account && s.Region == other.Region }
+		if !slices.ContainsFunc(failing, listed) {
+			failing = append(failing, diagnosis.ScopeSummary{Account: r.Account, Region: other.Region, FailedCalls: other.Count})
+		}
+	}
+
+	s := section{state: diagnosis.LabelRemark}
+	if len(failing) > 0 {
+		s.state = stateElsewhere
+	}
+
+	s.print = func() {
+		for _, other := range failing {
+			p.paragraph()
+			p.heading("elsewhere", stateWarning, scopeTitle(other.Account, other.Region)+": "+failuresOf(other))
+
+			p.command("             ", doctorCommand(p.data, other.Account, other.Region))
+		}
+
+		if len(quiet) > 0 {
+			p.paragraph()
+			p.heading("elsewhere", diagnosis.LabelUnchecked, fmt.Sprintf(
+				"not checked: %s without a reported failure. To examine every account and Region:", countScopes(len(quiet))))
+			p.command("             ", doctorCommand(p.data, "", "", "--all"))
+		}
+	}
+	return s
+}
+
+func failuresOf(s diagnosis.ScopeSummary) string {
+	var parts []string
+	for _, store := range s.UnusableKeyStores {
+		parts = append(parts, fmt.Sprintf("key store %s (%s) %s", cmp.Or(store.Name, "unknown"), store.Id, store.Problem))
+	}
+	if s.FailedCalls > 0 {
+		parts = append(parts, count(int(s.FailedCalls), "request")+" failed in the last ten minutes")
+	}
+	return strings.Join(parts, "; ") + "."
+}
+
+func countScopes(n int) string {
+	if n == 1 {
+		return "1 account and Region"
+	}
+	return fmt.Sprintf("%d accounts and Regions", n)
+}
+
+// doctorCommand returns the command that examines an account and Region. It omits empty values.
+func doctorCommand(data, account, region string, more ...string) string {
+	words := []string{"keyward", "doctor"}
+	for _, flag := range [][]string{{"--data", data}, {"--account", account}, {"--region", region}} {
+		if flag[1] != "" {
+			words = append(words, flag...)
+		}
+	}
+	return terminal.Command(append(words, more...)...)
 }
 
 // skipped lists the optional checks that were not made.

@@ -12,9 +12,12 @@ import (
 // stateWarning marks what needs attention, but does not affect the exit status.
 const stateWarning = "warning"
 
+// stateElsewhere marks failures outside of the examined account and Region.
+const stateElsewhere = "elsewhere"
+
 // byUrgency lists states, the most urgent first. All other states are notes.
 var byUrgency = []string{
-	diagnosis.StateBroken, diagnosis.StateAtRisk, stateWarning,
+	diagnosis.StateBroken, diagnosis.StateAtRisk, stateElsewhere, stateWarning,
 	diagnosis.StateBusy, diagnosis.StateUnknown, diagnosis.StateWell,
 }
 
@@ -58,14 +61,14 @@ func (p *printer) sections(r diagnosis.Report) []section {
 		all = append(all, p.keyStoreSection(k, own))
 	}
 	all = append(all, p.clientSection(clients, major))
-	if len(r.KeyStores) == 0 && clients.Key == nil {
+	if len(r.KeyStores) == 0 && clients.Key == nil && r.Region != "" {
 		all = append(all, section{state: diagnosis.StateWell, print: func() {
 			p.printf("\nThere is no custom key store in this account and Region.\n")
 		}})
 	}
 
 	all = append(all,
-		p.checkSection("installation", installation),
+		p.inOwnShell(p.checkSection("installation", installation)),
 		p.checkSection("clusters", slices.Concat(r.Clusters, r.ClusterSummaries)))
 	all = append(all, p.expirationSections(expirations)...)
 	all = append(all, p.lockedKeySections(r.LockedKeys)...)
@@ -74,7 +77,7 @@ func (p *printer) sections(r diagnosis.Report) []section {
 	}
 
 	all = append(all,
-		section{state: diagnosis.StateUnknown, print: func() { p.otherRegions(r.OtherRegions) }},
+		p.otherScopeSection(r),
 		section{print: func() { p.failures(minor) }})
 	for _, u := range clients.Unknown {
 		all = append(all, section{print: func() { p.unseen(u) }})
@@ -144,6 +147,18 @@ func (p *printer) checkSection(title string, checks []diagnosis.Check) section {
 	}
 }
 
+// inOwnShell is for a section whose repairs do not depend on the examined account and Region.
+func (p *printer) inOwnShell(s section) section {
+	printBody := s.print
+	s.print = func() {
+		shell := p.shell
+		p.shell = ""
+		printBody()
+		p.shell = shell
+	}
+	return s
+}
+
 func checkState(c diagnosis.Check) string { return cmp.Or(c.Label, c.State) }
 
 // worstState is healthy only if at least one check has passed.
@@ -155,14 +170,15 @@ func worstState(checks []diagnosis.Check) string {
 	return state
 }
 
-// verdict prints the first line of a report, which corresponds to the exit status.
-func (p *printer) verdict(status string, sections []section) {
+// verdict prints the first line of a report, which corresponds to the exit status. where limits
+// a good verdict to what was examined.
+func (p *printer) verdict(status string, sections []section, where string) {
 	names := make(map[string][]string)
 	for _, s := range sections {
 		names[s.state] = append(names[s.state], s.name)
 	}
 
-	text := "No problems found"
+	text := "No problems found" + where
 	switch warnings := len(names[stateWarning]); {
 	case status == diagnosis.StateBroken:
 		text = "Broken: " + shortList(names[status])
@@ -177,7 +193,7 @@ func (p *printer) verdict(status string, sections []section) {
 		text = "Status unknown: some checks could not be completed"
 	case warnings > 0:
 		status = stateWarning
-		text = count(warnings, "warning") + " to review; no other problems found"
+		text = count(warnings, "warning") + " to review; no other problems found" + where
 	}
 
 	p.printf("%s ", p.symbol(status))

@@ -49,6 +49,10 @@ type Target interface {
 	// MayUseSeal reports whether the seal may replace a connection's credentials after a rejection.
 	MayUseSeal(*Connection) bool
 
+	// UnlockSealer unlocks the root key for a command that has no seal flags. data is the data
+	// directory to use if the installation was not discovered.
+	UnlockSealer(ctx context.Context, data string) (*installation.RequestSealer, error)
+
 	// KeepsFiles reports whether the place where the command runs has lasting files, such as a data
 	// directory or saved credentials.
 	KeepsFiles() bool

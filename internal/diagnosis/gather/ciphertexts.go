@@ -20,7 +20,7 @@ func (s *search) keyOfCiphertext(ctx context.Context, r *record, scope arn.Scope
 		return "" // the call fails even if that key exists
 	}
 
-	traced := s.trace(ctx, r)
+	traced := s.trace(ctx, r, scope.Account)
 	if key := traced.Value.MissingKeyArn; key != "" {
 		return key
 	}
@@ -31,7 +31,7 @@ func (s *search) keyOfCiphertext(ctx context.Context, r *record, scope arn.Scope
 		why := traced.Missing.Why
 		if traced.Missing.Denied {
 			why = "this requires keyward:TraceCiphertext in the management account. After a restore, " +
-				"the operator can list the missing keys with keyward admin restore-keys --missing --dry-run"
+				"ask the operator to run keyward doctor --all"
 		}
 		s.skipped.add(diagnosis.LinkCalls, "whether the installation has lost the key of a denied ciphertext", why)
 	}
@@ -54,7 +54,7 @@ func (s *search) tracedMissingKey(ctx context.Context, keyARN string) *diagnosis
 }
 
 // trace makes one call for each key. Events of earlier releases have no token.
-func (s *search) trace(ctx context.Context, r *record) diagnosis.Fact[tracedKey] {
+func (s *search) trace(ctx context.Context, r *record, account string) diagnosis.Fact[tracedKey] {
 	traced, isKnown := s.traced[r.keyIDHash]
 	if isKnown || r.keyToken == nil {
 		return traced
@@ -63,8 +63,15 @@ func (s *search) trace(ctx context.Context, r *record) diagnosis.Fact[tracedKey]
 		return diagnosis.Fact[tracedKey]{Missing: &diagnosis.Missing{Why: "there are too many such keys"}}
 	}
 
-	in := struct{ Token []byte }{r.keyToken}
-	s.traced[r.keyIDHash] = callKeyward[tracedKey](ctx, s.gatherer, "TraceCiphertext", &in)
+	in := struct {
+		Token     []byte
+		AccountId *string
+	}{Token: r.keyToken}
+	if s.Operator != nil && account != "" {
+		in.AccountId = &account
+	}
+
+	s.traced[r.keyIDHash] = callKeyward[tracedKey](ctx, s.asOperator(), "TraceCiphertext", &in)
 	return s.traced[r.keyIDHash]
 }
 
@@ -76,7 +83,7 @@ func (g *gatherer) readBackupFiles(ctx context.Context, keyARN string) diagnosis
 		OnlyFiles bool
 	}{keyARN, true}
 
-	located := callKeyward[output](ctx, g, "LocateKey", &in)
+	located := callKeyward[output](ctx, g.asOperator(), "LocateKey", &in)
 	if unsupported(located) {
 		return diagnosis.Fact[[]diagnosis.BackupFile]{}
 	}

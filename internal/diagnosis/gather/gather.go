@@ -32,8 +32,14 @@ import (
 
 // Config says where facts come from.
 type Config struct {
-	AWS  aws.Config // endpoint, Region and credentials
+	AWS aws.Config // endpoint, Region and credentials
+	// HSMs may be nil with keyward, whose API then lists the users of the HSMs.
 	HSMs HSMs
+	// Operator is set if AWS signs with a session that an operator has opened in another account. It has
+	// the operator's own credentials, for the operations that need installation-wide permissions.
+	Operator aws.CredentialsProvider
+	// NoKeyTest says why the key of a diagnosis cannot be tested. It is nil if that can be tried.
+	NoKeyTest *diagnosis.Missing
 	// InStores returns the account's KMS keys that are in custom key stores, and how many others the caller may not describe. If it is nil,
 	// they are read from the endpoint.
 	InStores func(context.Context) (found []kmstypes.KeyMetadata, hidden int, err error)
@@ -229,6 +235,17 @@ func callKeyward[T any](ctx context.Context, g *gatherer, operation string, in a
 		err = operatorclient.New(g.AWS).Call(ctx, operation, in, &out)
 		return out, err
 	})
+}
+
+// asOperator returns a gatherer for callKeyward that signs with Config.Operator, if that is set.
+func (g *gatherer) asOperator() *gatherer {
+	if g.Operator == nil {
+		return g
+	}
+
+	operator := &gatherer{Config: g.Config}
+	operator.AWS.Credentials = g.Operator
+	return operator
 }
 
 // missing explains why a read failed.

@@ -156,6 +156,12 @@ func (g *gatherer) key(ctx context.Context, name string) (*diagnosis.Key, error)
 		}
 		return k, nil
 	}
+	if g.NoKeyTest != nil {
+		if k.Metadata.Enabled {
+			k.Use.Missing = g.NoKeyTest
+		}
+		return k, nil
+	}
 	_, err = g.kms.Encrypt(ctx, &kms.EncryptInput{KeyId: k.Metadata.KeyId, Plaintext: []byte("dry run"), DryRun: aws.Bool(true)})
 	if refused, ok := errors.AsType[smithy.APIError](err); ok && isDenied(refused.ErrorCode()) {
 		k.Denied = refused.ErrorMessage()

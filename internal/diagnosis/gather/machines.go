@@ -21,8 +21,11 @@ func (g *gatherer) readMachines(ctx context.Context) diagnosis.Fact[[]diagnosis.
 				HsmIds                                               []string
 			}
 		}
-		client := operatorclient.New(g.AWS)
-		err = client.Call(ctx, "ListHsmMachines", &struct{}{}, &out)
+		client, operation := operatorclient.New(g.asOperator().AWS), "ListHsmMachines"
+		if g.Operator != nil { // ListHsmMachines would omit the HSMs of the examined account
+			operation = "ListMachines"
+		}
+		err = client.Call(ctx, operation, &struct{}{}, &out)
 		if refused, ok := errors.AsType[smithy.APIError](err); ok && refused.ErrorCode() == "UnknownOperationException" { // before 0.5.0
 			err = client.Call(ctx, "ListMachines", &struct{}{}, &out)
 		}

@@ -206,7 +206,12 @@ func (g *gatherer) askHsms(ctx context.Context, s *diagnosis.Store) {
 	var reads sync.WaitGroup
 	reads.Go(func() { g.readUsers(ctx, s) })
 	reads.Go(func() {
-		s.Material = read(ctx, "cloudhsm-cli key list", func(ctx context.Context) ([]string, error) { return g.HSMs.Labels(ctx, s.Cluster.Value) })
+		s.Material = read(ctx, "cloudhsm-cli key list", func(ctx context.Context) ([]string, error) {
+			if g.HSMs == nil {
+				return nil, ErrNoLogin
+			}
+			return g.HSMs.Labels(ctx, s.Cluster.Value)
+		})
 	})
 	reads.Go(func() {
 		s.FullLog = g.readOptionalLogs(ctx, s)

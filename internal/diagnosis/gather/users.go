@@ -11,6 +11,15 @@ import (
 // readUsers reads the users and the rules of the HSMs. If they refuse CloudHSM CLI without a client certificate, keyward reads both with its own.
 func (g *gatherer) readUsers(ctx context.Context, s *diagnosis.Store) {
 	cluster := s.Cluster.Value
+	if g.HSMs == nil {
+		listed := g.listHsmUsers(ctx, cluster)
+		if s.Users = derive(listed, listed.Value.users()); listed.Known() {
+			s.Rules = derive(listed, listed.Value.rules())
+			s.Rules.Value.Enforced = listed.Value.MtlsEnforced
+		}
+		return
+	}
+
 	s.Users = read(ctx, "cloudhsm-cli user list", func(ctx context.Context) ([]diagnosis.User, error) { return g.HSMs.Users(ctx, cluster) })
 	if s.Users.Known() {
 		s.Rules = read(ctx, "cloudhsm-cli quorum and mtls", func(ctx context.Context) (diagnosis.Rules, error) { return g.HSMs.Rules(ctx, cluster) })
@@ -34,6 +43,7 @@ type hsmUsers struct {
 		Mfa, Approves          bool
 	}
 	QuorumValues     struct{ User, Quorum, Cluster int }
+	MtlsEnforced     bool
 	KeysWithoutSpare []diagnosis.KeyQuorum
 	TrustAnchors     []diagnosis.Anchor
 }

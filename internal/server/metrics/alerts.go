@@ -41,6 +41,7 @@ type Services struct {
 func (m *Metrics) AddServices(s Services) {
 	w := warnings{s}
 	m.addCollector([]*prometheus.Desc{
+		storeScope, clusterScope,
 		storeState, storeError, storeInfo, storeHsms, storeFree, storeBusy, proxyCredential, proxyCertificate, proxyManagers, proxyReplaced,
 		hsmCount, hsmZones, backupAge, certLeft, freeInNet, guesses, userGuesses,
 		allKeys, doomedKeys, deletion, expiry, heldBack, losses, backupTime,
@@ -97,6 +98,16 @@ var (
 		"restore, or else its creation. Absent if it is backed up by other means.")
 )
 
+// Scrapes need no credentials, so these have no names of accounts or key stores.
+var (
+	storeScope = describe("keyward_key_store_scope_info",
+		"Always 1. The labels give the account and Region of a custom key store.",
+		"key_store", "account", "region")
+	clusterScope = describe("keyward_cluster_scope_info",
+		"Always 1. The labels give the account and Region of a cluster.",
+		"cluster", "account", "region")
+)
+
 func describe(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc(name, help, labels, nil)
 }
@@ -136,6 +147,7 @@ func (w warnings) collectStores(ctx context.Context, to chan<- prometheus.Metric
 }
 
 func (w warnings) collectStore(to chan<- prometheus.Metric, store *keystore.Record) {
+	to <- gauge(storeScope, 1, store.ID, store.Scope.Account, store.Scope.Region)
 	for _, state := range kmstypes.ConnectionStateType("").Values() {
 		to <- gauge(storeState, oneIf(state == store.State), store.ID, string(state))
 	}
@@ -166,6 +178,7 @@ func (w warnings) collectClusters(ctx context.Context, to chan<- prometheus.Metr
 }
 
 func (w warnings) collectCluster(to chan<- prometheus.Metric, c cloudhsm.Condition) {
+	to <- gauge(clusterScope, 1, c.Cluster.ID, c.Cluster.Scope.Account, c.Cluster.Scope.Region)
 	for _, state := range hsmtypes.HsmState("").Values() {
 		if state != hsmtypes.HsmStateDeleted { // they are no longer in a cluster
 			to <- gauge(hsmCount, float64(c.Hsms[state]), c.Cluster.ID, string(state))

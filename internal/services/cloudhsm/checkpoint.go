@@ -178,6 +178,6 @@ func (u *curator) replaceCheckpoint(ctx context.Context, b, latest *Backup, list
 	if needed = Using(last, needed); len(needed) == 0 {
 		return u.discard(ctx, b, used)
 	}
-	u.log.Warn("the material of KMS keys was deleted in the cluster, and only this backup has it", "cluster", b.ClusterID, "backup", b.ID, "keys", nameKeys(needed))
+	u.log.Warn("the material of KMS keys was deleted in the cluster, and only this backup has it", "cluster", b.ClusterID, b.Scope.LogAttr(), "backup", b.ID, "keys", nameKeys(needed))
 	return u.list(ctx, b, Ordinary)
 }

@@ -47,7 +47,7 @@ func (u *curator) judgeDirectories(ctx context.Context, s situation, all []*Back
 		case len(last) == 0:
 			err = u.discard(ctx, b, others)
 		case final:
-			u.log.Warn("a former HSM had keys that its cluster lacks, so its directory became a backup", "cluster", c.ID, "backup", b.ID, "keys", len(last))
+			u.log.Warn("a former HSM had keys that its cluster lacks, so its directory became a backup", "cluster", c.ID, c.Scope.LogAttr(), "backup", b.ID, "keys", len(last))
 			// A new backup follows, because clients of the API take the newest one. The next review compares other directories with the fork.
 			return errors.Join(u.list(ctx, b, Fork), u.requestBackup(ctx, c))
 		}
@@ -71,7 +71,7 @@ func (s *Service) adoptDirectory(ctx context.Context, c *Cluster, all []*Backup)
 	if last, err := s.onlyIn(ctx, m.Keys, others); err != nil || len(last) == 0 {
 		return false, err
 	}
-	s.log.Warn("a former HSM had keys that no backup has, so its directory becomes the latest backup", "cluster", c.ID, "backup", b.ID)
+	s.log.Warn("a former HSM had keys that no backup has, so its directory becomes the latest backup", "cluster", c.ID, c.Scope.LogAttr(), "backup", b.ID)
 	err = s.store.Change(ctx, nil, func(tx Tx) error {
 		now, err := tx.Cluster(c.Scope, c.ID)
 		if err != nil {
@@ -99,7 +99,7 @@ func (u *curator) resume(ctx context.Context, s situation, all []*Backup, w *wat
 	decline := func(reason string) error {
 		if w.declined != b.ID+reason {
 			w.declined = b.ID + reason
-			u.log.Warn("no HSM of a cluster can start, and the cluster does not start again by itself", "cluster", c.ID, "copy", b.ID, "reason", reason)
+			u.log.Warn("no HSM of a cluster can start, and the cluster does not start again by itself", "cluster", c.ID, c.Scope.LogAttr(), "copy", b.ID, "reason", reason)
 		}
 		return nil
 	}
@@ -111,7 +111,7 @@ func (u *curator) resume(ctx context.Context, s situation, all []*Backup, w *wat
 			return decline("its newest copy lacks changes that " + h.ID + " had reported")
 		}
 	}
-	u.log.Warn("the database is older than the HSMs' directories, so the cluster starts again from the newest of them", "cluster", c.ID, "backup", b.ID)
+	u.log.Warn("the database is older than the HSMs' directories, so the cluster starts again from the newest of them", "cluster", c.ID, c.Scope.LogAttr(), "backup", b.ID)
 	return u.StartAgain(ctx, Loss{Cluster: c, Copy: Copy{Backup: b}})
 }
 

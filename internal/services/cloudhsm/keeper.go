@@ -86,7 +86,7 @@ func (s *Service) wake(scope arn.Scope, id string) {
 	k := s.keepers[id]
 	if k == nil {
 		k = &keeper{
-			Service: s, scope: scope, id: id, log: s.log.With("cluster", id),
+			Service: s, scope: scope, id: id, log: s.log.With("cluster", id, scope.LogAttr()),
 			signal: make(chan struct{}, 1), busy: make(map[string]*attempt),
 		}
 		s.keepers[id] = k

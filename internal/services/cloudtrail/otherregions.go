@@ -20,11 +20,11 @@ func (s *Service) FailuresInOtherRegions(
 
 	byRegion := make(map[string]*Failures)
 	for _, region := range regions {
-		minutes, err := s.config.Store.Minutes(ctx, arn.Scope{Account: scope.Account, Region: region}, first, last)
+		failures, err := s.FailuresBetween(ctx, arn.Scope{Account: scope.Account, Region: region}, first, last)
 		if err != nil {
-			return nil, fmt.Errorf("cloudtrail: reading the call counts of %s: %w", region, err)
+			return nil, err
 		}
-		if failures := LatestFailures(minutes); failures != nil {
+		if failures != nil {
 			byRegion[region] = failures
 		}
 	}
@@ -38,4 +38,14 @@ func (s *Service) OtherRegions(ctx context.Context, scope arn.Scope) ([]string, 
 		return nil, fmt.Errorf("cloudtrail: listing Regions: %w", err)
 	}
 	return slices.DeleteFunc(slices.Clone(regions), func(r string) bool { return r == scope.Region }), nil
+}
+
+// FailuresBetween returns the latest failed cryptographic calls of a scope within a range of minutes, or
+// nil. Call CatchUp first.
+func (s *Service) FailuresBetween(ctx context.Context, scope arn.Scope, first, last int64) (*Failures, error) {
+	minutes, err := s.config.Store.Minutes(ctx, scope, first, last)
+	if err != nil {
+		return nil, fmt.Errorf("cloudtrail: reading the call counts of %s: %w", scope.Region, err)
+	}
+	return LatestFailures(minutes), nil
 }

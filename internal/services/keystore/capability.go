@@ -27,7 +27,7 @@ func (l *link) report(c *Cluster) {
 	if capability(l.capability.Swap(int32(now))) == now {
 		return
 	}
-	log := l.m.log.With("keyStore", l.record.ID, "cluster", l.record.ClusterID)
+	log := l.m.log.With(l.record.logAttr(), "cluster", l.record.ClusterID)
 	switch now {
 	case unusable:
 		log.Warn("a connected key store cannot use its keys: the cluster has no active HSM")

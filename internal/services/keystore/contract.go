@@ -2,6 +2,7 @@ package keystore
 
 import (
 	"context"
+	"log/slog"
 	"net"
 	"time"
 
@@ -54,6 +55,11 @@ type Record struct {
 	// Client is the sealed client ID of the store's logins. After a restart it lets the HSMs replace the old login of
 	// the same store.
 	Client []byte
+}
+
+// logAttr identifies the key store in a log line.
+func (r *Record) logAttr() slog.Attr {
+	return slog.Group("", "keyStore", r.ID, r.Scope.LogAttr())
 }
 
 // Type returns the type of the store.

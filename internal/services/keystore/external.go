@@ -127,7 +127,7 @@ func (m *Manager) probe(ctx context.Context, call *operation.Call, r *Record, p 
 		return err
 	}
 	if _, err = client.Health(ctx, xks.RequestMetadata{Operation: call.Event.Name, RequestID: call.RequestID}); err != nil && m.probeLog.Admit(time.Now()) {
-		m.log.Warn("the proxy of an external key store failed its check", "endpoint", r.Proxy.Endpoint, "request", call.RequestID, "error", err)
+		m.log.Warn("the proxy of an external key store failed its check", r.Scope.LogAttr(), "endpoint", r.Proxy.Endpoint, "request", call.RequestID, "error", err)
 	}
 	return configurationError(err)
 }

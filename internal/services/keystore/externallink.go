@@ -67,7 +67,7 @@ func (m *Manager) clientOf(e *xks.Endpoint, r *Record) (*xks.Client, error) {
 func (m *Manager) startProxyLink(r *Record) *proxyLink {
 	ctx, cancel := context.WithCancel(m.life)
 	l := &proxyLink{m: m, record: r, lead: m.leading, endpoint: m.proxies.Endpoint(r.Proxy.Endpoint), cancel: cancel}
-	l.trials = keytrial.NewResults(ctx, m.timing.Trial, m.log.With("keyStore", r.ID))
+	l.trials = keytrial.NewResults(ctx, m.timing.Trial, m.log.With(r.logAttr()))
 	m.work.Go(func() {
 		defer l.endpoint.Close()
 		defer l.trials.Wait()
@@ -98,10 +98,10 @@ func (l *proxyLink) connect(life context.Context) {
 	case ctx.Err() != nil: // the canceller changed the record, or the next holder of the lease resumes
 	case err != nil:
 		code := proxyErrorCode(err)
-		l.m.log.Warn("connecting a key store failed", "keyStore", l.record.ID, "code", code, "error", err)
+		l.m.log.Warn("connecting a key store failed", l.record.logAttr(), "code", code, "error", err)
 		l.m.advance(ctx, l.record, connection.AttemptFailed, func(r *Record) { r.ErrorCode, r.LastErrorCode = code, code })
 	case l.m.advance(ctx, l.record, connection.AttemptSucceeded, func(r *Record) { r.LastErrorCode = "" }):
-		l.m.log.Info("key store connected", "keyStore", l.record.ID, "proxy", l.record.Proxy.Endpoint)
+		l.m.log.Info("key store connected", l.record.logAttr(), "proxy", l.record.Proxy.Endpoint)
 	}
 }
 
@@ -118,7 +118,7 @@ func (l *proxyLink) watch(ctx context.Context) {
 		}
 		if end := l.endpoint.CertificateEnd(); end != nil && time.Until(*end) < certificateNotice && time.Since(warned) > 24*time.Hour {
 			warned = time.Now()
-			l.m.log.Warn("the certificate of an external key store's proxy expires soon: renew it", "keyStore", l.record.ID, "expires", *end)
+			l.m.log.Warn("the certificate of an external key store's proxy expires soon: renew it", l.record.logAttr(), "expires", *end)
 		}
 	}
 }
@@ -128,7 +128,7 @@ func (l *proxyLink) check(ctx context.Context, c *xks.Client) {
 		return
 	}
 	if _, err := l.tryKeys(ctx, c, trialsPerCheck, time.Minute); err != nil && ctx.Err() == nil {
-		l.m.log.Warn("listing the keys of an external key store failed", "keyStore", l.record.ID, "error", err)
+		l.m.log.Warn("listing the keys of an external key store failed", l.record.logAttr(), "error", err)
 	}
 }
 
@@ -150,7 +150,7 @@ func (l *proxyLink) note(call xks.Call, about xks.RequestMetadata, began time.Ti
 		l.m.observer.Called(l.record.ID, about.Operation, call, cause, symptoms[cause].transient, time.Since(began))
 	}
 	if now := time.Now().Unix(); err != nil && l.logged.Swap(now) != now {
-		l.m.log.Warn("a call to the proxy of an external key store failed", "keyStore", l.record.ID, "call", call, "request", about.RequestID, "error", err)
+		l.m.log.Warn("a call to the proxy of an external key store failed", l.record.logAttr(), "call", call, "request", about.RequestID, "error", err)
 	}
 }
 

@@ -113,7 +113,7 @@ func (m *Manager) deleteCustomKeyStore(ctx context.Context, call *operation.Call
 	}
 	for _, u := range unclaimed {
 		m.log.Warn("a failed CreateKey may have left a key in the cluster of a deleted key store",
-			"keyStore", id, "backingKeyId", u.BackingKeyID)
+			"keyStore", id, call.Scope.LogAttr(), "backingKeyId", u.BackingKeyID)
 	}
 	return &kms.DeleteCustomKeyStoreOutput{}, nil
 }

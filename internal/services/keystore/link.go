@@ -112,7 +112,7 @@ func (l *link) connect(ctx context.Context) bool {
 	if l.m.advance(ctx, l.record, connection.AttemptSucceeded, func(r *Record) {
 		r.Password, r.PasswordVersion, r.Candidate, r.LastErrorCode = r.Candidate, a.version, nil, ""
 	}) {
-		l.m.log.Info("key store connected", "keyStore", l.record.ID, "cluster", l.record.ClusterID)
+		l.m.log.Info("key store connected", l.record.logAttr(), "cluster", l.record.ClusterID)
 		return true
 	}
 	l.close(a.pool)
@@ -133,7 +133,7 @@ func (l *link) try(ctx context.Context, a *attempt) (err error) {
 
 func (l *link) fail(ctx context.Context, a *attempt, err error) {
 	code := connection.ErrorCode(err)
-	l.m.log.Warn("connecting a key store failed", "keyStore", l.record.ID, "code", code, "error", err)
+	l.m.log.Warn("connecting a key store failed", l.record.logAttr(), "code", code, "error", err)
 	l.settle(nil, err)
 	// Release the addresses of a failed connection while it waits for an operator.
 	l.m.detach(ctx, l.record)
@@ -164,7 +164,7 @@ func (l *link) restore(ctx context.Context) {
 			advice = "the record of a connected key store is damaged: keep the store and its cluster, which have all keys; " +
 				"a backup of the installation lacks newer keys, so restore it only beside this installation, never in its place"
 		}
-		l.m.log.Error(advice, "keyStore", l.record.ID, "error", err)
+		l.m.log.Error(advice, l.record.logAttr(), "error", err)
 		l.settle(nil, err)
 		<-ctx.Done()
 		return
@@ -191,7 +191,7 @@ func (l *link) resume(ctx context.Context, pool Pool) error {
 		}
 		if !told {
 			told = true
-			l.m.log.Warn("a connected key store cannot reach its cluster yet, retrying", "keyStore", l.record.ID, "error", err)
+			l.m.log.Warn("a connected key store cannot reach its cluster yet, retrying", l.record.logAttr(), "error", err)
 		}
 		if !backoff.Sleep(ctx) {
 			return err
@@ -221,7 +221,7 @@ func (l *link) takeFirstInventory(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, firstInventoryTimeout)
 	defer cancel()
 	if err := l.takeInventory(ctx); err != nil {
-		l.m.log.Debug("the first inventory of a key store takes place after it is connected", "keyStore", l.record.ID, "error", err)
+		l.m.log.Debug("the first inventory of a key store takes place after it is connected", l.record.logAttr(), "error", err)
 	}
 }
 
@@ -247,7 +247,7 @@ func (l *link) keep(ctx context.Context) {
 func (l *link) tryInventory(ctx context.Context) bool {
 	err := l.takeInventory(ctx)
 	if err != nil && ctx.Err() == nil {
-		l.m.log.Warn("taking the inventory of a key store's cluster failed", "keyStore", l.record.ID, "error", err)
+		l.m.log.Warn("taking the inventory of a key store's cluster failed", l.record.logAttr(), "error", err)
 	}
 	return err == nil
 }
@@ -263,7 +263,7 @@ func (l *link) close(pool Pool) {
 		l.logOut(pool)
 	}
 	if err := pool.Close(); err != nil {
-		l.m.log.Warn("closing a key store's connections to its cluster failed", "keyStore", l.record.ID, "error", err)
+		l.m.log.Warn("closing a key store's connections to its cluster failed", l.record.logAttr(), "error", err)
 	}
 }
 
@@ -271,7 +271,7 @@ func (l *link) logOut(pool Pool) {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTime)
 	defer cancel()
 	if err := pool.Logout(ctx); err != nil && !errors.Is(err, hsmclient.ErrNotLoggedIn) {
-		l.m.log.Warn("logging out kmsuser failed, closing its connections instead", "keyStore", l.record.ID, "error", err)
+		l.m.log.Warn("logging out kmsuser failed, closing its connections instead", l.record.logAttr(), "error", err)
 	}
 }
 
@@ -297,7 +297,7 @@ func (l *link) openAs(instance []byte, dial dialFunc) (Pool, error) {
 		MayLogIn:           l.mayLogIn,
 		Now:                l.m.now,
 		Refused:            l.m.refused,
-		Log:                l.m.log.With("keyStore", l.record.ID),
+		Log:                l.m.log.With(l.record.logAttr()),
 	})
 	if err != nil {
 		return nil, damaged(l.record, err)
@@ -384,6 +384,6 @@ func (m *Manager) detach(ctx context.Context, r *Record) {
 		return
 	}
 	if err := m.network.Detach(ctx, r.Scope, r.ID); err != nil {
-		m.log.Error("removing a key store's network interfaces failed", "keyStore", r.ID, "error", err)
+		m.log.Error("removing a key store's network interfaces failed", r.logAttr(), "error", err)
 	}
 }

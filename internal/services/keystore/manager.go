@@ -390,7 +390,7 @@ func (m *Manager) advance(ctx context.Context, r *Record, t connection.Trigger, 
 		if err == nil || errors.Is(err, lease.ErrLost) {
 			return moved && err == nil
 		}
-		m.log.Error("storing the state of a key store failed", "keyStore", r.ID, "error", err)
+		m.log.Error("storing the state of a key store failed", r.logAttr(), "error", err)
 		if !backoff.Sleep(ctx) {
 			return false
 		}

@@ -104,7 +104,7 @@ func (m *Manager) Generate(ctx context.Context, k *keys.Key) (keys.MaterialRecor
 		Label: k.ARN(), ID: id, Length: 32, Set: attributes, MinHsms: hsmsOfNewKey,
 	})
 	if err != nil {
-		m.generationFailed(ctx, pool, k.StoreID, id, err)
+		m.generationFailed(ctx, pool, k, id, err)
 		return keys.MaterialRecord{}, createKeyError(err, k)
 	}
 	e.link.newKeys.Store(backingKeyID, struct{}{})

@@ -58,7 +58,7 @@ func (m *Manager) createdBefore(ctx context.Context, scope arn.Scope, in *kms.Cr
 		}
 		r.Guesses++
 		if r.Guesses == maxGuesses {
-			m.log.Warn("CreateCustomKeyStore was repeated with too many wrong passwords, rejecting further repetitions", "keyStore", r.ID)
+			m.log.Warn("CreateCustomKeyStore was repeated with too many wrong passwords, rejecting further repetitions", r.logAttr())
 		}
 		return r, tx.Update(r)
 	})

@@ -149,7 +149,7 @@ func (m *Manager) endOthers(ctx context.Context, r *Record) {
 		err = errors.Join(err, pool.Close())
 	}
 	if err != nil {
-		m.log.Warn("ending the sessions of a key store failed: they end with their connections", "keyStore", r.ID, "error", err)
+		m.log.Warn("ending the sessions of a key store failed: they end with their connections", r.logAttr(), "error", err)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"keyward/internal/base/fault"
 	"keyward/internal/hsm/hsmclient"
 	"keyward/internal/hsm/hsmproto"
+	"keyward/internal/services/kms/keys"
 )
 
 // A failed CreateKey can leave a backing key in the cluster: the reply was lost, the HSMs agreed after the call had
@@ -33,7 +34,7 @@ func (m *Manager) expectKey(ctx context.Context, storeID, backingKeyID string) e
 }
 
 // generationFailed removes a key that a failed generation may have left in the cluster.
-func (m *Manager) generationFailed(ctx context.Context, pool Pool, storeID string, id []byte, cause error) {
+func (m *Manager) generationFailed(ctx context.Context, pool Pool, k *keys.Key, id []byte, cause error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanUpTime)
 	defer cancel()
 	backingKeyID := hex.EncodeToString(id)
@@ -46,7 +47,7 @@ func (m *Manager) generationFailed(ctx context.Context, pool Pool, storeID strin
 	}
 	if err != nil {
 		m.log.Warn("a failed CreateKey may have left a key in the cluster; an inventory will remove it",
-			"keyStore", storeID, "backingKeyId", backingKeyID, "error", err)
+			"keyStore", k.StoreID, k.Scope.LogAttr(), "backingKeyId", backingKeyID, "error", err)
 	}
 }
 
@@ -107,6 +108,6 @@ func (l *link) removeKey(ctx context.Context, backingKeyID string) error {
 	if err := discard(ctx, l.pool, id); err != nil {
 		return err
 	}
-	l.m.log.Info("removed a key that a failed CreateKey had left in the cluster", "keyStore", l.record.ID, "backingKeyId", backingKeyID)
+	l.m.log.Info("removed a key that a failed CreateKey had left in the cluster", l.record.logAttr(), "backingKeyId", backingKeyID)
 	return nil
 }

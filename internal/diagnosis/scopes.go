@@ -1,0 +1,46 @@
+package diagnosis
+
+import "slices"
+
+// CheckScopes is the name of the check that lists the accounts and Regions in use.
+const CheckScopes = "accounts"
+
+// ScopeSummary has the stored states and counts of an account and Region that was not examined.
+type ScopeSummary struct {
+	Account           string             `json:"account"`
+	Region            string             `json:"region"`
+	UnusableKeyStores []UnusableKeyStore `json:"unusableKeyStores,omitempty"`
+	FailedCalls       int64              `json:"failedCalls,omitempty"` // during the FailureWindow
+}
+
+// UnusableKeyStore is a key store with keys that cannot be used.
+type UnusableKeyStore struct {
+	Id      string `json:"id"`
+	Name    string `json:"name"`
+	Problem string `json:"problem"`
+}
+
+// Fails reports whether the scope deserves a diagnosis of its own.
+func (s ScopeSummary) Fails() bool { return len(s.UnusableKeyStores) > 0 || s.FailedCalls > 0 }
+
+// Survey is the result of `keyward doctor --all`. Its Report has what belongs to no account and Region,
+// and the status of the whole.
+type Survey struct {
+	Report
+	Scopes []Report `json:"scopes"`
+}
+
+// OverallStatus returns the most serious status of the installation and all its scopes.
+func (s Survey) OverallStatus() string {
+	seen := []string{s.Report.OverallStatus()}
+	for _, scope := range s.Scopes {
+		seen = append(seen, scope.OverallStatus())
+	}
+
+	for _, status := range []string{StateBroken, StateAtRisk, StateUnknown} {
+		if slices.Contains(seen, status) {
+			return status
+		}
+	}
+	return StateWell
+}
