@@ -65,8 +65,8 @@ export function isAffected({ operation, answer: { error } }, before, now) {
   return changed.some(kind => kind === 'anything' || !own || own.includes(kind) || (error && kind === 'identity'))
 }
 
-/** onlyRare returns the counts without the kinds that applications change all day. @param {Counts} counts @returns {Counts} */
-export const onlyRare = ({ keys, grants, identity, exposure, ...rare }) => rare
+/** onlyRare returns the counts without the kinds that applications change all day. Each login and each new key changes hsms. @param {Counts} counts @returns {Counts} */
+export const onlyRare = ({ keys, grants, identity, exposure, hsms, ...rare }) => rare
 
 /** isOfOneKey reports whether an answer differs only after a change of one key, and not after its use. @param {AWS.AnyOperation} operation */
 export const isOfOneKey = ({ name, input }) => 'KeyId' in input && name !== 'GetKeyLastUsage' && name !== 'GetKeyUse'

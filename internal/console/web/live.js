@@ -213,6 +213,9 @@ function readAgain() {
     const free = round.rest ? Math.min(round.free + (last - round.at) / round.rest, freeRounds) : freeRounds
     round = { at: last, rest: Math.min(waiting.size * callTime, maxRest), free: Math.max(free - 1, 0) }
     for (const key of waiting) outdated.add(key)
+  } else if (last < nextRound()) { // rare changes do not wait for the round, but their calls count
+    const calls = [...outdated].filter(key => reads.get(key)?.watchers.size).length
+    round.rest = Math.min(round.rest + calls * callTime, maxRest)
   }
   for (const key of outdated) {
     const read = reads.get(key)
