@@ -173,10 +173,10 @@ describe('overview', () => {
     await deny('kms:ListKeys')
     const reader = await openAs(AccessKey)
     await reader.getByText(/Cannot list keys that are pending deletion: .* kms:ListKeys/).waitFor()
-    assert.equal(await reader.getByText('No KMS keys are pending deletion.').count(), 0)
+    assert.equal(await reader.getByText(/No KMS keys .*are pending deletion/).count(), 0)
     await deny('kms:DescribeKey')
     await reader.getByText('To see them, you need the permission kms:DescribeKey.').waitFor()
-    assert.equal(await reader.getByText('No KMS keys are pending deletion.').count(), 0)
+    assert.equal(await reader.getByText(/No KMS keys .*are pending deletion/).count(), 0)
 
     // Users of keys may not examine key stores.
     await deny('kms:DescribeCustomKeyStores')
@@ -189,7 +189,7 @@ describe('overview', () => {
     await reader.getByText(/the keyward:DiagnoseKeyStore action\. .+: \w+\. Ask an administrator to allow keyward:DiagnoseKeyStore\./).waitFor()
     await reader.getByText(/The KMS key will be deleted in/).waitFor()
     await aws('kms', 'CancelKeyDeletion', { KeyId })
-    await reader.getByText('No KMS keys are pending deletion.').waitFor()
+    await reader.getByText(/No KMS keys .*are pending deletion/).waitFor()
     assert.equal(await reader.getByText('Everything is healthy').count(), 0)
     assert.doesNotMatch(await reader.getByRole('main').innerText(), /Key activity|LookupEvents|AccessDenied/)
     await look(reader, 'overview-user')

@@ -75,10 +75,11 @@ declare global {
         ListSeals: [{}, { Seals: Seal[]; Risk?: string; Secret: number; Rotating: boolean; RotationTime?: Date; Problem?: string; HasNodes: boolean }]
         GetKeyUse: [{ KeyId: string; Since?: Date; Until?: Date }, { Uses: DayOfUse[]; CountedSince: Date }]
         ListKeyAccess: [{ KeyId: string; PrincipalArns?: string[]; MaxResults?: number; NextToken?: string }, { Principals: KeyAccess[]; NextToken?: string }]
+        ListScopes: [{}, { Scopes: Scope[]; Account: string; AllAccounts: boolean; Omissions?: string[]; CountsMissing: boolean }]
         ListLockedKeys: [{ KeyId?: string; WithoutPrincipalArn?: string }, { Keys: LockedKey[]; Truncated: boolean; Incomplete: boolean }]
         DiagnoseKeyStore: [{ CustomKeyStoreId?: string }, { KeyStores: Diagnosis[]; Clients?: Clients; Clusters?: Check[]; Warnings?: string[]
           Overloaded?: boolean; ReportedEndings?: EndingRef[]
-          ClusterSummaries?: Check[]; Unchecked?: Unknown[]; OtherRegions?: { Region: string; Count: number; Last: Date }[] }]
+          ClusterSummaries?: Check[]; Unchecked?: Unknown[] }]
       }
       // AWS's SDKs for the following have types of tens of megabytes. These are the parts that the console uses.
       ec2: {
@@ -254,6 +255,10 @@ declare global {
     type UserOperation<Name extends string> = Name extends `${infer Verb}*${infer Noun}` ? `${Verb}User${Noun}` : never
     type OfUser = { [Name in keyof PolicyOperations as UserOperation<Name>]: [PolicyOperations[Name][0] & { UserName: string }, PolicyOperations[Name][1]] }
     /** What a statement or grant allows a principal to do with a key. */
+    interface Scope {
+      Account: string; AccountName: string; Region: string; Keys: number; KeyStores: number; FailedCalls: number
+      UnusableKeyStores?: { Id: string; Name: string; Problem: string }[]
+    }
     type LockedKey = { KeyArn: string; Alias: string; DeletedPrincipals?: string[] }
     type KeyAccess = { PrincipalArn: string; Actions: string[]; By: string; PolicyName?: string; GrantId?: string; Conditional: boolean }
     type Service = keyof Services

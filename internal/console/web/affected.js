@@ -37,6 +37,7 @@ const kinds = {
   'keyward ListHsmMachines': 'hsms clusters',
   'keyward ListOrphanedKeyMaterial': 'keys keyStores',
   'keyward ListRevokedPeople': 'identity',
+  'keyward ListScopes': 'keys keyStores clusters hsms network',
   'keyward ListSeals': 'settings',
   'keyward ListSignInClients': 'identity',
   'keyward ListSignInProviders': 'identity',

@@ -1,4 +1,4 @@
-import { href, hrefIn } from '../../address.js'
+import { href } from '../../address.js'
 import { operation } from '../../aws/operation.js'
 import { Status } from '../../kit/status.js'
 import { Time } from '../../kit/time.js'
@@ -14,6 +14,7 @@ import { OwnKeys } from '../keys/own.js'
 import { EndingKey, FurtherKeys, isRiskyDeletion, useEndingKeys } from './endingkeys.js'
 import { Facts } from './facts.js'
 import { causeOf, Clients, Failures, useFailures } from './failures.js'
+import { FailingScopes, isBroken, Scopes, useScopes } from './scopes.js'
 
 const Activity = later(async () => (await import('./activity.js')).Activity)
 const Minutes = later(async () => (await import('./minutes.js')).Minutes)
@@ -43,6 +44,7 @@ export function Overview() {
     <${Attention} diagnosis=${{ output, error }} />
     <${Minutes} diagnosis=${output} />
     <${Facts} />
+    <${Scopes} />
     ${stores && tables.map(({ title, external, links }) => html`
       <${Stores} title=${title} links=${links} stores=${stores.filter(({ store }) => isExternal(store) === external)} examining=${!output && !error} />`)}
     <div class="columns">
@@ -132,6 +134,7 @@ function Attention({ diagnosis }) {
   const { output, error } = useEndingKeys()
   const { activity, failures, harmless } = useFailures(diagnosis.output)
   const endings = useEndings()
+  const scopes = useScopes()
   const keys = (output?.Keys ?? []).toSorted((a, b) => Number(isRiskyDeletion(b)) - Number(isRiskyDeletion(a)))
   const keyItems = (/** @type {boolean} */ risky) => keys.slice(0, maxKeys)
     .filter(key => isRiskyDeletion(key) === risky)
@@ -146,13 +149,15 @@ function Attention({ diagnosis }) {
   const changing = stores.filter(store => !store.Findings.length && ['CONNECTING', 'DISCONNECTING'].includes(store.ConnectionState))
   const due = dueEndings(endings.output?.Endings ?? [], diagnosis.output?.ReportedEndings ?? [])
   const unseenEndings = !missingAction(endings.error) && endings.error
-  const count = [findings, unseen, changing, keys, warnings, due].flat().length + [unseenKeys, unseenEndings, failures && !harmless].filter(Boolean).length
-  const known = output && [diagnosis, activity, endings].every(answer => answer.output || answer.error)
+  const count = [findings, unseen, changing, keys, warnings, due, scopes.failing.filter(isBroken)].flat().length + [unseenKeys, unseenEndings, failures && !harmless].filter(Boolean).length
+  const known = output && [diagnosis, activity, endings, scopes].every(answer => answer.output || answer.error)
   if (!count && !known) return html`<section class="panel attention" aria-label="Health" aria-busy="true"><h2>Checking …</h2><p>This check covers key stores, keys and the latest calls.</p></section>`
+  const healthy = scopes.onlyThis ? 'Everything is healthy' : 'This account and Region are healthy'
+  const where = scopes.onlyThis ? '' : ' in this account and Region'
   return html`
     <section class="panel attention ${count ? 'needed' : ''}" aria-label="Health">
-      <h2>${count ? 'Needs attention' : diagnosis.error ? 'KMS keys' : failures ? 'Some calls failed, but no ongoing problem was found' : 'Everything is healthy'}</h2>
-      ${!count && html`<p>${!diagnosis.error && stores.length > 0 && 'All key stores are connected and passed their health checks. '}No KMS keys are pending deletion.</p>`}
+      <h2>${count ? 'Needs attention' : diagnosis.error ? 'KMS keys' : failures ? 'Some calls failed, but no ongoing problem was found' : healthy}</h2>
+      ${!count && html`<p>${!diagnosis.error && stores.length > 0 && `All key stores${where} are connected and passed their health checks. `}No KMS keys${where} are pending deletion.</p>`}
       <ul>
         ${findings.map(({ about, finding }) => html`
           <li>
@@ -160,6 +165,7 @@ function Attention({ diagnosis }) {
             ${causeOf(finding) && html`<small class="cause">${withWholeDates(causeOf(finding))}</small>`}
           </li>`)}
         ${failures && html`<li><${Status} is=${harmless ? 'unknown' : 'broken'}>Failed calls<//> <${Failures} of=${failures} /></li>`}
+        <${FailingScopes} of=${scopes.failing} />
         ${keyItems(true)}
         ${warnings.map(warning => html`<li key=${warning}><${Status} is="atRisk">Installation<//> ${withWholeDates(warning.replaceAll('https://ADDRESS', location.origin))}</li>`)}
         ${due.slice(0, maxEndings).map(one => html`
@@ -176,9 +182,7 @@ function Attention({ diagnosis }) {
         ${keyItems(false)}
         ${keys.length > maxKeys && html`<${FurtherKeys} keys=${keys.slice(maxKeys)} />`}
       </ul>
-      ${diagnosis.output?.OtherRegions?.map(({ Region, Last }) => html`
-        <p>Calls failed in <a href=${hrefIn(Region)}>${Region}</a>, most recently at <${Time} at=${Last} />. This page does not check that Region.</p>`)}
-      ${diagnosis.output && html`<${NotChecked} reasons=${skippedChecks(diagnosis.output)} />`}
+      ${diagnosis.output && html`<${NotChecked} reasons=${[...skippedChecks(diagnosis.output), ...scopes.omissions]} />`}
       ${!!endings.output?.Endings.length && html`<p><a href=${href('end-dates')}>All expirations</a></p>`}
     </section>`
 }
