@@ -60,6 +60,8 @@ func TestOperatorsCalls(t *testing.T) {
 	}{
 		{"CreateAccount", &api.CreateAccountInput{AccountId: aws.String("777788889999")}, "AccessDeniedException"},
 		{"ListAccounts", &api.ListAccountsInput{}, "AccessDeniedException"},
+		{"OpenAccountSession", &api.OpenAccountSessionInput{AccountId: aws.String(second)}, "AccessDeniedException"},
+		{"ListScopes", &api.ListScopesInput{}, ""},
 		{"DeliverTrail", &api.DeliverTrailInput{}, "AccessDeniedException"},
 		{"ReadTrail", &api.ReadTrailInput{}, "AccessDeniedException"},
 		{"BeginBackup", &api.BeginBackupInput{}, "AccessDeniedException"},

@@ -32,10 +32,18 @@ func (h host) runEverydayCommands(unit string) {
 		}
 	}
 
+	h.sh(`keyward doctor --all
+		keyward doctor --account 222233334444 --fix
+		keyward admin open-session --account 222233334444 >session`)
+	if unit == "keyward.service" { // the node's host name is not in DNS
+		h.sh("source session; keyward doctor --json", `"account": "222233334444"`)
+	}
+
 	h.sh("keyward admin restore --check here.kwb --passphrase-file paper", "all verified")
 	h.sh(`keyward admin trail follow --once --start oldest >events
 		grep '"eventName":"RotateRootKey"' events | grep '"userName":"host:'
-		grep '"command":"keyward admin seal add"' events | grep '"hostUser"'`)
+		grep '"command":"keyward admin seal add"' events | grep '"hostUser"'
+		grep '"recipientAccountId":"222233334444"' events | grep '"userName":"operator:host:'`)
 }
 
 func TestCommandsFindTheService(t *testing.T) {

@@ -42,6 +42,8 @@ type ListScopesOutput struct {
 	AllAccounts bool
 	// Omissions says what is missing, apart from the other accounts that a team must not see.
 	Omissions []string
+	// CountsMissing is set if FailedCalls may be too low.
+	CountsMissing bool
 }
 
 // Scope has the stored states and counts of an account and Region. Nothing in it was tested for this call.
@@ -200,6 +202,7 @@ func (l *scopeList) addAll(ctx context.Context) error {
 
 	if err := l.addFailures(ctx, slices.Collect(maps.Keys(names))); err != nil {
 		l.Log.Warn("counting the failed calls of accounts and Regions failed", "error", err)
+		l.out.CountsMissing = true
 		l.omit("failing requests: their counts could not be read; see the server log")
 	}
 	for _, scope := range l.scopes {

@@ -46,7 +46,7 @@ func (c *Command) Validate() error {
 // enterScope returns the configuration for the account and Region that the flags select. It also applies
 // that configuration to the CloudHSM CLI in this process.
 func (c *Command) enterScope(ctx context.Context, env target.Env) (aws.Config, error) {
-	shellRegion := c.own.Region
+	shellRegion, namesAccount := c.own.Region, c.Account != ""
 	c.own.Region = cmp.Or(c.Region, shellRegion)
 
 	scope, caller, err := c.findScope(ctx)
@@ -65,13 +65,16 @@ func (c *Command) enterScope(ctx context.Context, env target.Env) (aws.Config, e
 		}
 	}
 
-	if c.moved {
+	// This host has no CA certificates of a team, even if the shell has a session in its account.
+	if c.moved || namesAccount {
 		clusters.Override(clusters.Overrides{
 			ControlPlane: func(o *cloudhsmv2.Options) {
 				o.BaseEndpoint = account.BaseEndpoint
 				o.Region = account.Region
 				o.Credentials = account.Credentials
-				o.HTTPClient = account.HTTPClient
+				if account.HTTPClient != nil {
+					o.HTTPClient = account.HTTPClient
+				}
 			},
 			TrustAnchor: func(ctx context.Context, cluster string) (string, error) {
 				return target.KeyStoreAnchor(ctx, account, cluster)
