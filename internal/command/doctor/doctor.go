@@ -236,6 +236,7 @@ func (c *Command) hsms(env target.Env, account aws.Config) gather.HSMs {
 // examine diagnoses the key stores and checks the installation.
 func (c *Command) examine(ctx context.Context, account aws.Config, hsms gather.HSMs) (diagnosis.Report, error) {
 	addOtherScopes := c.searchOtherScopes(ctx)
+	addLockedKeys := c.searchLockedKeys(ctx, account)
 
 	found, err := c.diagnose(ctx, account, hsms, gather.Subject{Store: c.KeyStore, Key: c.Key})
 	if err != nil {
@@ -243,15 +244,16 @@ func (c *Command) examine(ctx context.Context, account aws.Config, hsms gather.H
 		return found.WithError(err), err
 	}
 
-	c.addInstallation(ctx, account, &found)
+	c.addInstallation(ctx, account, &found, addLockedKeys)
 	addOtherScopes(&found)
 	found.Status = found.OverallStatus()
 	return found, nil
 }
 
 // addInstallation adds what does not belong to key stores and their clients.
-func (c *Command) addInstallation(ctx context.Context, account aws.Config, found *diagnosis.Report) {
-	addLockedKeys := c.searchLockedKeys(ctx, account)
+func (c *Command) addInstallation(
+	ctx context.Context, account aws.Config, found *diagnosis.Report, addLockedKeys func(*diagnosis.Report),
+) {
 	checks, warnings := c.examineInstallation(ctx, c.own)
 	found.Installation = append(found.Installation, c.host.Examine(ctx, c.own, checks, c.Production)...)
 	found.Warnings = append(found.Warnings, c.host.WithPublicURL(warnings)...)

@@ -40,7 +40,7 @@ func (c *Command) examineAll(ctx context.Context, env target.Env) error {
 		check := diagnosis.Check{Name: diagnosis.CheckScopes, State: diagnosis.StateUnknown, Text: omission}
 		survey.Installation = append(survey.Installation, check)
 	}
-	c.addInstallation(ctx, c.own, &survey.Report)
+	c.addInstallation(ctx, c.own, &survey.Report, c.searchLockedKeys(ctx, c.own))
 
 	for n := range survey.Scopes {
 		scope := &survey.Scopes[n]

@@ -40,6 +40,7 @@ var dialect = sqlstore.Dialect{
 	InNumbers:    `= ANY (ARRAY(SELECT value::BIGINT FROM jsonb_array_elements(?::jsonb)))`,
 	Texts:        `SELECT value FROM jsonb_array_elements_text(?::jsonb)`,
 	Find:         "pg_catalog.position",
+	LikeAnyCase:  "ILIKE",
 	// Nodes update their rows, and `keyward up` holds a lock.
 	ConnectedServer: fmt.Sprintf(`SELECT
 		EXISTS (SELECT FROM node WHERE seen > clock_timestamp() - interval '5 s') AND NOT pg_is_in_recovery()

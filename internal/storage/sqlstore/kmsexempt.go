@@ -13,6 +13,9 @@ func (s *kmsStore) KeysWithIAMConditions(ctx context.Context, account string) ([
 	if account != "" {
 		where, args = "account = ?", []any{account}
 	}
+
+	// The first pattern spares most policies the two slower ones.
+	where += ` AND policy ` + s.db.dialect.LikeAnyCase + ` '%:resource%'`
 	rows, err := s.db.read.QueryContext(ctx, `SELECT account, region, id FROM kms_key WHERE `+where+`
 		AND (lower(policy) LIKE '%:resourcetag%' OR lower(policy) LIKE '%:resourcealiases%') ORDER BY account, region, id`, args...)
 	return collect(rows, err, func(row scanner) (k keys.KeyRef, err error) {
