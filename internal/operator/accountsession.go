@@ -80,6 +80,9 @@ func (s *PeopleService) openAccountSession(
 
 	session := accountSession(account, c.Caller, withSeal, s.Identity.Now())
 
+	// As with AssumeRole, a scheduled doctor must not fill the history of changes.
+	c.Event.ReadOnly = !withSeal
+
 	// A shared event does not show its caller to the other account.
 	c.Event.Additional.Add("operatorArn", c.Caller.ARN)
 	c.Event.Additional.Add("sessionName", session.Name)
