@@ -82,7 +82,7 @@ export function Scopes() {
     {
       name: 'Account and Region',
       value: scope => `${scope.Account} ${scope.AccountName} ${scope.Region}`,
-      cell: scope => html`${scope.Account} <${Region} of=${scope} /> <small><bdi>${scope.AccountName}</bdi></small>`,
+      cell: scope => html`${scope.Account} <span class="region"><${Region} of=${scope} /></span> <small><bdi>${scope.AccountName}</bdi></small>`,
     },
     {
       name: 'Health',
