@@ -43,7 +43,7 @@ func (t transaction) saveUses(uses events.UseList) error {
 // releases do not report it as a use. The key's next use replaces it.
 func (t transaction) restartTracking(k *keys.Key, now time.Time) error {
 	return t.exec(`INSERT INTO kms_last_usage (account, region, key_id, operation, used_ms, event_id, request_id)
-		VALUES (?, ?, ?, '', ?, '', '')`, k.Scope.Account, k.Scope.Region, k.ID, millis(now))
+		VALUES (?, ?, ?, '', ?, '', '') ON CONFLICT DO NOTHING`, k.Scope.Account, k.Scope.Region, k.ID, millis(now))
 }
 
 // LastUse implements keys.Store. It reads the saved use last, because uses are saved at any time.
