@@ -61,12 +61,14 @@ func BenchmarkInventory(b *testing.B) {
 	}
 }
 
-// awaitStartupChecks waits for a quiet second, because a server reads all records after it starts.
+// awaitStartupChecks waits for the work that a server does at startup, and about ten seconds later.
 func awaitStartupChecks(b *testing.B, i *keywardtest.Installation) {
+	const quietTime = 12 * time.Second
+
 	i.Await("the server to become idle", func() bool {
 		before := keywardtest.CPUTime(b, i.PID())
-		time.Sleep(time.Second)
-		return keywardtest.CPUTime(b, i.PID())-before < 20*time.Millisecond
+		time.Sleep(quietTime)
+		return keywardtest.CPUTime(b, i.PID())-before < quietTime/50
 	})
 }
 
