@@ -55,7 +55,7 @@ keyward admin backup --to backup.kwb --passphrase-file backup-passphrase`)
 	}
 
 	l.DeleteMaterial(key)
-	follow("troubleshooting/disaster-recovery.md", "material")
+	follow("troubleshooting/key-material.md", "restore")
 	apitest.CheckDecrypts(t, i, sealed)
 
 	lose("hsms/" + *hsm.HsmId)

@@ -77,7 +77,7 @@ func TestMigrationKeepsAuditFiles(t *testing.T) {
 	old.Shell(dir, `umask 077; openssl rand -hex 16 >backup-passphrase; keyward admin trail deliver
 		keyward admin backup --to move.kwb --passphrase-file backup-passphrase --close`, "")
 	old.Stop()
-	old.Shell(dir, keywardtest.Script(keywardtest.Blocks(t, "../../docs/operations/migrate.md", "migrate-trail", "sh")), "")
+	old.Shell(dir, keywardtest.Script(keywardtest.Blocks(t, "../../docs/operations/restore.md", "migrate-trail", "sh")), "")
 
 	moved := start("new")
 	apitest.CreateKey(t, moved)

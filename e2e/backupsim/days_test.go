@@ -174,7 +174,7 @@ func (h *host) rehearse() {
 	}
 }
 
-// changePassphrase follows docs/operations/change-passphrase.md.
+// changePassphrase follows docs/operations/seals.md.
 func (h *host) changePassphrase() {
 	h.passphrase = h.newPassphrase()
 	h.run("admin", "seal", "add", "--new-seal-passphrase-file", h.passphrase)

@@ -5,7 +5,7 @@ package install
 import "testing"
 
 func TestDecommission(t *testing.T) {
-	const page = "operations/decommission.md"
+	const page = "getting-started/install.md"
 	h := newHost(t, newNetwork(t), writePaper)
 	h.sh(emptySetup)
 

@@ -24,7 +24,7 @@ const (
 
 func passphraseGuide(t *testing.T, name string) string {
 	t.Helper()
-	return keywardtest.Script(keywardtest.Blocks(t, "../../docs/operations/change-passphrase.md", name, "sh"))
+	return keywardtest.Script(keywardtest.Blocks(t, "../../docs/operations/seals.md", name, "sh"))
 }
 
 // wantNewPassphrase requires that new-paper unlocks the installation and its newest backup, and that

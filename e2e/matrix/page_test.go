@@ -282,13 +282,21 @@ Imported keys have their material.
 		fmt.Fprintf(&b, " %s |", letter(i))
 	}
 	b.WriteString("\n|---|" + strings.Repeat("---|", len(served)) + "\n")
-	for _, operation := range append([]string{"CreateKey"}, operations()...) {
+	var universal []string
+	for _, operation := range operations() {
+		if !slices.ContainsFunc(served, func(c column) bool { return c.cells[operation] != supported }) {
+			universal = append(universal, operation)
+			continue
+		}
+
 		fmt.Fprintf(&b, "| %s |", operation)
 		for _, c := range served {
 			fmt.Fprintf(&b, " %s |", c.cells[operation])
 		}
 		b.WriteString("\n")
 	}
+	fmt.Fprintf(&b, "\nEvery kind of key supports these operations: %s.\n", strings.Join(universal, ", "))
+
 	b.WriteString("\n## Operations on no key\n\n| | |\n|---|---|\n")
 	for _, operation := range slices.Sorted(maps.Keys(seen)) {
 		fmt.Fprintf(&b, "| %s | %s |\n", operation, seen[operation])

@@ -125,7 +125,7 @@ func (s *sites) goBack(lost ciphertext) {
 	db2.boot()
 	s.awaitHSMs(db3)
 	s.awaitOutput(db3, "keyward admin copies", ` fork `)
-	restore := keywardtest.Script(keywardtest.Blocks(s.t, "../../docs/troubleshooting/disaster-recovery.md", "material", "sh"))
+	restore := keywardtest.Script(keywardtest.Blocks(s.t, "../../docs/troubleshooting/key-material.md", "restore", "sh"))
 	s.operate(db3, strings.Replace(restore, "CLUSTER-ID", s.cluster, 1))
 	s.awaitDecrypts(db3, lost)
 

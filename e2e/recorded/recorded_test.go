@@ -1,7 +1,7 @@
 //go:build long
 
 // Package recorded compares keyward's answers with answers that were recorded from AWS, and lists them in
-// docs/reference/compatibility.md.
+// README.md.
 package recorded
 
 import (

@@ -12,11 +12,11 @@ import (
 	"strings"
 )
 
-var update = flag.Bool("update", false, "rewrite the tables of recorded answers in docs/reference/compatibility.md")
+var update = flag.Bool("update", false, "rewrite the tables of recorded answers in README.md")
 
-const page = "../../docs/reference/compatibility.md"
+const page = "README.md"
 
-// writeTable compares the service's table in docs/reference/compatibility.md with the compared answers. With -update it replaces it.
+// writeTable compares the service's table in README.md with the compared answers. With -update it replaces it.
 func (c *comparison) writeTable(service string) {
 	c.Helper()
 	if c.Failed() {

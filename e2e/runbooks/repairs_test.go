@@ -61,12 +61,12 @@ func TestKmsuserRepairs(t *testing.T) {
 		in.cause("user-logged-in")
 		in.wantLink(page + "#kmsuser-is-logged-in")
 		in.trainer.Follow(in.t, docs+"troubleshooting/"+page, "log-out")
-		in.follow("connection.md", "connect")
+		in.follow("key-stores.md", "connect")
 	})
 
 	s.run(t, "internal-error", func(in *incident) {
 		in.drill("internal-error", "FAILED INTERNAL_ERROR")
-		in.wantLink("connection.md#the-connection-fails-with-internal_error")
+		in.wantLink("key-stores.md#the-connection-fails-with-internal_error")
 		keywardtest.WantTexts(in.t, in.Log(), "code=INTERNAL_ERROR", "not sealed under this root key")
 		in.follow(page, "reset")
 		in.sh("keyward drill check")
@@ -107,9 +107,9 @@ func TestKeyRepairs(t *testing.T) {
 
 	s.run(t, "disconnected", func(in *incident) {
 		in.cause("disconnected")
-		in.wantLink("connection.md#the-key-store-is-not-connected")
-		in.follow("connection.md", "connect")
-		in.wantNoDisconnect("CONNECTED", "connection.md", "connect")
+		in.wantLink("key-stores.md#the-key-store-is-not-connected")
+		in.follow("key-stores.md", "connect")
+		in.wantNoDisconnect("CONNECTED", "key-stores.md", "connect")
 	})
 
 	s.run(t, "log in as kmsuser", func(in *incident) {
@@ -125,7 +125,7 @@ func TestKeyRepairs(t *testing.T) {
 		in.cause("disconnected") // creates a key
 		key := in.keyARN()
 		in.sh("echo | keyward key-store exec " + in.storeID + " -- key set-attribute --name decrypt --value false --filter attr.label=" + key)
-		in.follow("connection.md", "connect")
+		in.follow("key-stores.md", "connect")
 
 		in.fill("KEY-ARN", key)
 		in.follow("key-material.md", "attribute")
@@ -133,7 +133,7 @@ func TestKeyRepairs(t *testing.T) {
 
 	s.run(t, "mistaken deletion", func(in *incident) {
 		in.cause("disconnected")
-		in.follow("connection.md", "connect")
+		in.follow("key-stores.md", "connect")
 
 		in.fill("KEY-ARN", strings.TrimSpace(in.sh("aws kms create-key --origin AWS_CLOUDHSM --custom-key-store-id "+
 			in.storeID+" --query KeyMetadata.Arn --output text")))
@@ -226,7 +226,7 @@ func TestHSMRepairs(t *testing.T) {
 	s.run(t, "insufficient-hsms", func(in *incident) {
 		in.cause("no-active-hsm", "insufficient-hsms")
 		addHSMs(in, "us-east-1a", "us-east-1b")
-		in.follow("connection.md", "connect")
+		in.follow("key-stores.md", "connect")
 	})
 
 	s.run(t, "hsm-lost", func(in *incident) {
@@ -245,14 +245,14 @@ func TestHSMRepairs(t *testing.T) {
 
 	s.run(t, "no-backup", func(in *incident) {
 		in.cause("no-backup")
-		in.wantLink("cluster-backups.md#the-cluster-has-no-recent-backup")
+		in.wantLink("key-material.md#the-cluster-has-no-recent-backup")
 		in.selectNewestBackup()
-		in.follow("cluster-backups.md", "undelete")
+		in.follow("key-material.md", "undelete")
 	})
 
 	s.run(t, "cluster-deleted", func(in *incident) {
 		in.cause("no-active-hsm", "cluster-deleted")
-		in.wantLink("cluster-backups.md#the-cluster-was-deleted")
+		in.wantLink("key-material.md#the-cluster-was-deleted")
 		keywardtest.WantTexts(in.t, in.try(page, "list"), "DELETED")
 		in.moveToRestoredCluster()
 	})
@@ -278,17 +278,17 @@ func TestNetworkRepairs(t *testing.T) {
 		in.fill("RULE-NUMBER", "10")
 		in.fill("CIDR-BLOCK", in.sh("aws ec2 describe-vpcs --query 'Vpcs[?IsDefault].CidrBlock' --output text"))
 		in.follow(page, "allow")
-		in.follow("connection.md", "connect")
+		in.follow("key-stores.md", "connect")
 	})
 
 	s.run(t, "subnet-not-found", func(in *incident) {
 		in.cause("subnet-not-found")
-		in.wantLink("cluster-backups.md#a-subnet-was-deleted")
+		in.wantLink("key-material.md#a-subnet-was-deleted")
 		oldCluster := in.cluster("ClusterId")
 		oldHSMs := in.cluster("Hsms[].HsmId")
 
 		in.fill("ZONE-NAME", "us-east-1a")
-		in.follow("cluster-backups.md", "list", "back-up")
+		in.follow("key-material.md", "list", "back-up")
 		in.moveToRestoredCluster()
 
 		// The next drill needs the HSM quota.
@@ -307,14 +307,14 @@ func TestNetworkRepairs(t *testing.T) {
 			in.fill("INTERFACE-ID", in.firstID("eni", in.try(page, "interfaces")))
 			in.follow(page, "free")
 		}
-		in.follow("connection.md", "connect")
+		in.follow("key-stores.md", "connect")
 		in.sh("keyward drill check")
 	})
 }
 
 func (in *incident) selectNewestBackup() {
 	in.t.Helper()
-	in.fill("BACKUP-ID", in.firstID("backup", in.try("cluster-backups.md", "list")))
+	in.fill("BACKUP-ID", in.firstID("backup", in.try("key-material.md", "list")))
 }
 
 func (in *incident) keyARN() string {
@@ -325,12 +325,12 @@ func (in *incident) moveToRestoredCluster() {
 	in.t.Helper()
 
 	in.selectNewestBackup()
-	in.mistype("cluster-backups.md", "move")
-	in.follow("cluster-backups.md", "move")
-	in.wantNoDisconnect("CONNECTED", "cluster-backups.md", "move")
+	in.mistype("key-material.md", "move")
+	in.follow("key-material.md", "move")
+	in.wantNoDisconnect("CONNECTED", "key-material.md", "move")
 }
 
-const byHand = "../testing/aws-procedures.md"
+const byHand = "../testing/drills.md"
 
 func (in *incident) moveByHand() {
 	in.t.Helper()

@@ -41,7 +41,7 @@ func TestExternalKeyStore(t *testing.T) {
 
 	reader := typist.NewReader(t, nil)
 	reader.Excerpts = true
-	reader.Follow(t, docs+"testing/xks-scenarios.md", "")
+	reader.Follow(t, scenariosPage, "external")
 }
 
 func TestPreludeDoesNotChooseBetweenKeyStores(t *testing.T) {

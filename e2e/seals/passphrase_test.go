@@ -16,7 +16,7 @@ func TestChangePassphraseWithoutPackage(t *testing.T) {
 		keyward admin seal add --new-seal-passphrase-file old`, "status 0")
 
 	for _, name := range []string{"manual-add", "manual-replace"} {
-		blocks := keywardtest.Blocks(t, "../../docs/operations/change-passphrase.md", name, "sh")
+		blocks := keywardtest.Blocks(t, "../../docs/operations/seals.md", name, "sh")
 		s.says(strings.ReplaceAll(keywardtest.Script(blocks), "/mnt/", ""), "status 0")
 	}
 

@@ -107,6 +107,6 @@ func (w *writer) warnOfChangedPassphrase(ctx context.Context, seals *rootkey.Sea
 	isOther := func(s rootkey.Seal) bool { return s.IsRecoveryPassphrase() && s.ID != w.record.OwnSeal }
 	if w.record.OwnSeal != 0 && slices.ContainsFunc(seals.List(), isOther) {
 		w.Warnings = append(w.Warnings, errors.New("the recovery passphrase is a seal, "+
-			"so it still opens every new backup; to change it, see docs/operations/change-passphrase.md"))
+			"so it still opens every new backup; to change it, see docs/operations/seals.md#change-the-recovery-passphrase"))
 	}
 }

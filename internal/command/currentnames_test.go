@@ -14,7 +14,6 @@ import (
 var mayUseFormerNames = []string{
 	"internal/command/aliases.go",
 	"internal/keywardtest",
-	"docs/operations/upgrading-older.md",
 }
 
 // The help does not list former names, so readers could not look them up.

@@ -4,8 +4,8 @@ const troubleshooting = "docs/troubleshooting/"
 
 // Sections of the manual that describe a repair, relative to the root of the source tree.
 const (
-	ManualNotConnected  = troubleshooting + "connection.md#the-key-store-is-not-connected"
-	ManualInternalError = troubleshooting + "connection.md#the-connection-fails-with-internal_error"
+	ManualNotConnected  = troubleshooting + "key-stores.md#the-key-store-is-not-connected"
+	ManualInternalError = troubleshooting + "key-stores.md#the-connection-fails-with-internal_error"
 
 	ManualPassword = troubleshooting + "kmsuser.md#kmsuser-is-locked-or-its-password-is-wrong"
 	ManualQuorum   = troubleshooting + "kmsuser.md#the-password-reset-requires-a-quorum"
@@ -18,9 +18,9 @@ const (
 	ManualNetworkACL    = troubleshooting + "network.md#a-network-acl-blocks-the-hsms"
 	ManualFullSubnet    = troubleshooting + "network.md#a-subnet-is-full"
 
-	ManualNoBackup       = troubleshooting + "cluster-backups.md#the-cluster-has-no-recent-backup"
-	ManualDeletedCluster = troubleshooting + "cluster-backups.md#the-cluster-was-deleted"
-	ManualDeletedSubnet  = troubleshooting + "cluster-backups.md#a-subnet-was-deleted"
+	ManualNoBackup       = troubleshooting + "key-material.md#the-cluster-has-no-recent-backup"
+	ManualDeletedCluster = troubleshooting + "key-material.md#the-cluster-was-deleted"
+	ManualDeletedSubnet  = troubleshooting + "key-material.md#a-subnet-was-deleted"
 
 	ManualDeletedMaterial = troubleshooting + "key-material.md#key-material-was-deleted"
 	ManualOrphans         = troubleshooting + "key-material.md#orphaned-key-material"

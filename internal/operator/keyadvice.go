@@ -85,7 +85,7 @@ func (a keyAdvice) onPolicy(ctx context.Context, ref keys.KeyRef) (string, error
 	}
 	texts = slices.Compact(texts)
 	texts = texts[:min(len(texts), maxFindings)]
-	return fmt.Sprintf("AWS would reject the policy of key %s. In %s (docs/operations/upgrading-older.md, \"To 0.6.0\").", k.ARN, strings.Join(texts, ". In ")), nil
+	return fmt.Sprintf("AWS would reject the policy of key %s. In %s (docs/operations/upgrading.md#policies-and-grants-that-aws-would-reject).", k.ARN, strings.Join(texts, ". In ")), nil
 }
 
 // onGrant returns the warning about a grant. It returns "" if the grant is sound, or if the caller may not read it. The grantee's IAM
@@ -121,7 +121,7 @@ func (a keyAdvice) onGrant(ctx context.Context, g keys.Grant) (string, error) {
 	}
 	return fmt.Sprintf("The grant %s lets %q use another account's key, %s. "+
 		"AWS would deny this access unless the grantee's IAM policies and any permissions boundary allow %s on the "+
-		"key (docs/operations/upgrading-older.md, \"To 0.6.0\"). If the grant is unwanted, deny these actions in IAM, "+
+		"key (docs/operations/upgrading.md#policies-and-grants-that-aws-would-reject). If the grant is unwanted, deny these actions in IAM, "+
 		"or have the key's owner revoke it.%s", g.ID, name, k.ARN, strings.Join(actions, ", "), ending), nil
 }
 

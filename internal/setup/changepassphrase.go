@@ -15,7 +15,7 @@ import (
 	"keyward/internal/systemd"
 )
 
-const passphraseGuide = "docs/operations/change-passphrase.md"
+const passphraseGuide = "docs/operations/seals.md#change-the-recovery-passphrase"
 
 // passphraseChange is one run of "keyward setup --change-passphrase".
 //

@@ -260,7 +260,7 @@ func (d *drillSession) explain(err error) error {
 	case errors.Is(err, ErrHasKeys), errors.Is(err, ErrNoCluster):
 		return cli.Hinted(err, newRehearsal)
 	case errors.Is(err, ErrNoExternalKey):
-		return cli.Hinted(err, "run keyward doctor to check an existing key store, or create one: docs/testing/xks-scenarios.md")
+		return cli.Hinted(err, "run keyward doctor to check an existing key store, or create one: docs/testing/failure-scenarios.md#external-key-stores")
 	case errors.Is(err, ErrNotHealthy):
 		return cli.Hinted(err, "repair it first: docs/troubleshooting/key-stores.md")
 	default:

@@ -26,7 +26,7 @@ type RotateRootKey struct {
 }
 
 const stepsAfterRotation = `Create a new backup now: earlier copies of root.key cannot decrypt this database.
-After a compromise, a stolen passphrase exposes the new root key, unless you changed it first (docs/operations/change-passphrase.md).
+After a compromise, a stolen passphrase exposes the new root key, unless you changed it first (docs/operations/seals.md#change-the-recovery-passphrase).
 A captured TPM, device or KMS response also exposes it, unless you ran keyward admin seal renew before this rotation.
 The old root key can still decrypt older backups, older copies and HSM data directories.
 KMS keys, access keys, passwords, sessions, and the endpoint CA, ACME and audit log keys have not changed.

@@ -3,6 +3,7 @@ package sourcetree
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -69,6 +70,30 @@ func TestFindingsAndDrillsLinkToRepairs(t *testing.T) {
 	}
 }
 
+func TestPrintedLinksHaveTargets(t *testing.T) {
+	printed := regexp.MustCompile(`\bdocs/[\w/-]+\.md(#[\w-]+)?`)
+
+	for _, extension := range []string{".go", ".js", ".yaml", ".yml", ".txt", ".service", ".sh", ""} {
+		walk(t, extension, func(path string) {
+			isTest := strings.HasSuffix(path, "_test.go") || strings.HasPrefix(path, "e2e/")
+			if info, err := os.Lstat(path); err != nil || !info.Mode().IsRegular() || isTest {
+				return
+			}
+
+			for _, target := range printed.FindAllString(string(must.Value(os.ReadFile(path))(t)), -1) {
+				if target == "docs/backup.md" {
+					continue // a symbolic link in the Debian package
+				}
+
+				page, anchor, _ := strings.Cut(target, "#")
+				if _, err := os.Stat(page); err != nil || anchor != "" && !slices.Contains(anchors(t, page), anchor) {
+					t.Errorf("%s refers to %s, which does not exist", path, target)
+				}
+			}
+		})
+	}
+}
+
 // Released versions send operators to these sections, which now only link to the repairs.
 func TestReleasedLinksStillWork(t *testing.T) {
 	for _, target := range []string{
@@ -85,7 +110,7 @@ func TestReleasedLinksStillWork(t *testing.T) {
 func TestRepairsDoNotDependOnDrills(t *testing.T) {
 	for _, path := range must.Value(filepath.Glob("docs/troubleshooting/*.md"))(t) {
 		text := string(must.Value(os.ReadFile(path))(t))
-		for _, name := range []string{"prelude.sh", "failure-scenarios.md", "xks-scenarios.md"} {
+		for _, name := range []string{"prelude.sh", "failure-scenarios.md"} {
 			if strings.Contains(text, name) {
 				t.Errorf("%s refers to %s", path, name)
 			}
