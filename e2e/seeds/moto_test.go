@@ -18,6 +18,7 @@ import (
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/logs"
 	"keyward/internal/keywardtest/must"
+	"keyward/internal/keywardtest/shell"
 	"keyward/internal/keywardtest/wait"
 )
 
@@ -51,10 +52,11 @@ func TestStackKeys(t *testing.T) {
 	p := newProject(t)
 	must.Do(t, os.CopyFS(p.dir, os.DirFS("testdata/stack")))
 	p.save(t, "deploy.sh", keywardtest.Blocks(t, motoPage, "stack", "sh")[0].Text)
+	p.save(t, "prelude.sh", shell.Prelude)
 
 	commands := keywardtest.Blocks(t, motoPage, "moto-servers", "sh")
 	startMoto(t, "exec env "+commands[0].Text)
-	p.wantPass(t, replaced(t, commands[1].Text, "make test", "bash -e test.sh"))
+	p.wantPass(t, replaced(t, commands[1].Text, "make test", "bash test.sh"))
 }
 
 func TestOpenTofuThroughOneEndpoint(t *testing.T) {

@@ -28,11 +28,6 @@ const (
 	abroadScope = strangerAccount + " eu-west-1"
 )
 
-func inRegion(c aws.Config, region string) aws.Config {
-	c.Region = region
-	return c
-}
-
 func (s *lockSite) wantScopes(as aws.Config, in operator.ListScopesInput, want ...string) operator.ListScopesOutput {
 	s.Helper()
 	var out operator.ListScopesOutput

@@ -1,4 +1,4 @@
-set -o pipefail
+source ./prelude.sh
 source ./deploy.sh
 
 aws kms encrypt --key-id alias/app --plaintext c2VjcmV0 --query CiphertextBlob --output text | base64 -d >blob
@@ -12,7 +12,5 @@ aws iam attach-user-policy --user-name other --policy-arn arn:aws:iam::aws:polic
 other=$(aws iam create-access-key --user-name other --query 'AccessKey.[AccessKeyId,SecretAccessKey]' --output text)
 read -r AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY <<<"$other"
 
-if aws kms decrypt --ciphertext-blob fileb://returned 2>denied; then
-	exit 1
-fi
+fails aws kms decrypt --ciphertext-blob fileb://returned 2>denied
 grep AccessDeniedException denied
