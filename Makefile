@@ -107,6 +107,13 @@ dist/faults.test:
 ci: ## everything that must pass before a change lands
 	.ci/run
 
+# Releases have the newest Go's security fixes. go.mod names an older Go, so that other builds download no toolchain.
+RELEASE_GO = go1.27.3
+release release-check vulncheck: export GOTOOLCHAIN = $(RELEASE_GO)
+
+release-check: ## all tests, with the Go that builds releases; continues an interrupted run
+	.ci/run all
+
 TARGETS = linux/amd64,linux/arm64,darwin/amd64,darwin/arm64
 SIGN_KEY =
 VULNDB ?= https://vuln.go.dev
@@ -116,7 +123,7 @@ release: dist/release-tool ## archives, Debian packages, images and SBOMs in dis
 vulncheck: dist/release-tool ## govulncheck for TARGETS; fails at a finding, or if the database VULNDB cannot be reached
 	dist/release-tool -only-vulncheck -targets $(TARGETS) -vulndb '$(VULNDB)'
 
-.PHONY: vulncheck dist/release-tool
+.PHONY: release-check vulncheck dist/release-tool
 dist/release-tool:
 	go build -C tools -o ../$@ ./release
 
