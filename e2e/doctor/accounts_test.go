@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"keyward/internal/diagnosis"
+	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/acmetest"
 	"keyward/internal/keywardtest/logs"
@@ -255,4 +256,39 @@ func TestIncompleteSurveyIsUnknown(t *testing.T) {
 		Binary: keywardtest.BinaryOfCommit(t, keywardtest.LastRelease),
 	})
 	old.Shell(p.dir, fmt.Sprintf("%[1]q doctor; fails 4 %[1]q doctor --all", p.Binary), "")
+}
+
+// Without --fix, the operator can test only the keys that a team has shared.
+func TestOperatorTestsSharedKey(t *testing.T) {
+	t.Parallel()
+	keywardtest.NeedTools(t)
+
+	p := &patient{t: t, dir: t.TempDir()}
+	p.Installation = keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty"}})
+	m := p.addTeam("444455556666", "eu-west-1")
+
+	createKey := func(accounts string) string {
+		policy := `{"Statement": {"Effect": "Allow", "Principal": {"AWS": [` + accounts + `]}, "Action": "kms:*", "Resource": "*"}}`
+		return p.sh(m.as() + "aws kms create-key --query KeyMetadata.Arn --output text --policy '" + policy + "'")
+	}
+	p.sh("keyward doctor --key " + createKey(`"444455556666", "111122223333"`))
+	p.sh("fails 4 keyward doctor --key " + createKey(`"444455556666"`))
+	p.survey("", 0)
+}
+
+// The operator's own HSM password must not lock the admin of the team that an ID leads to.
+func TestLoginStaysInItsAccount(t *testing.T) {
+	t.Parallel()
+	keywardtest.NeedTools(t)
+
+	p := &patient{t: t, dir: t.TempDir()}
+	p.Installation = keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty"}})
+	m := p.addTeam("444455556666", "eu-west-1")
+	created := p.sh(m.as() + "keyward admin create-key-store Payments --to hsms")
+	m.store = regexp.MustCompile(`cks-\w+`).FindString(created)
+
+	for range hsmproto.MaxWrongPasswords {
+		p.sh("CLOUDHSM_ROLE=admin CLOUDHSM_PIN=admin:operators-own keyward doctor --key-store " + m.store)
+	}
+	p.survey("", 0)
 }

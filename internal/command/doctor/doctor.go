@@ -48,6 +48,8 @@ type Command struct {
 	moved bool       // the account or Region is not the shell's
 	guest bool       // the account is not the caller's, but Account
 
+	redirected bool // an ID has led to another account, and --account does not confirm it
+
 	ownerFlags []string // see operator.CheckInstallationOutput
 
 	promptedStore string // the ID of the key store whose admin password the operator has typed
@@ -117,16 +119,28 @@ func (c *Command) once(ctx context.Context, env target.Env, account aws.Config) 
 		return c.once(ctx, env, account)
 	}
 	switch {
-	case !slices.ContainsFunc(found.Parts(), func(k diagnosis.KeyStore) bool { return len(k.Repair) > 0 }):
+	case !hasRepairs(found):
 	case c.Fix:
 		return c.fix(ctx, env, account, hsms, found)
-	case c.moved: // the report says how to run the commands
-	case env.Target.RepairHint() != "" && !c.JSON:
-		_, _ = fmt.Fprintln(env.Stderr, "\nhint:", env.Target.RepairHint())
-	case c.adopted && !c.JSON:
-		_, _ = fmt.Fprintln(env.Stderr, "\nhint: before you paste the commands, run:", servicedir.LoadCommand("source", filepath.Join(c.Dir(env), "env")))
+	case !c.guest: // otherwise, the report says how to get credentials
+		c.hintCredentials(env)
 	}
 	return outcome(found)
+}
+
+func hasRepairs(found diagnosis.Report) bool {
+	return slices.ContainsFunc(found.Parts(), func(k diagnosis.KeyStore) bool { return len(k.Repair) > 0 })
+}
+
+// hintCredentials warns if pasted commands would not use the doctor's endpoint and credentials.
+func (c *Command) hintCredentials(env target.Env) {
+	switch {
+	case c.JSON:
+	case env.Target.RepairHint() != "":
+		_, _ = fmt.Fprintln(env.Stderr, "\nhint:", env.Target.RepairHint())
+	case c.adopted:
+		_, _ = fmt.Fprintln(env.Stderr, "\nhint: before you paste the commands, run:", servicedir.LoadCommand("source", filepath.Join(c.Dir(env), "env")))
+	}
 }
 
 func (c *Command) print(env target.Env, found diagnosis.Report) error {

@@ -20,7 +20,7 @@ import (
 // checkLoginScope returns an error unless the admin login in the environment is meant for a
 // cluster. Trying it everywhere would lock the admins of all other clusters after five runs.
 func (c *Command) checkLoginScope(ctx context.Context, env target.Env, account aws.Config, cluster string) error {
-	if c.KeyStore != "" || c.Key != "" {
+	if (c.KeyStore != "" || c.Key != "") && !c.redirected {
 		return nil
 	}
 
@@ -35,9 +35,13 @@ func (c *Command) checkLoginScope(ctx context.Context, env target.Env, account a
 		return nil
 	}
 
+	remedy := terminal.Command("keyward", "doctor", "--key-store", id)
+	if c.guest {
+		remedy += " --account " + c.Account
+	}
 	return &diagnosis.Missing{
 		Why:    "the keys in the HSMs were not listed, because the admin login may belong to another key store's cluster",
-		Remedy: terminal.Command("keyward", "doctor", "--key-store", id),
+		Remedy: remedy,
 	}
 }
 

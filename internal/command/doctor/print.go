@@ -38,7 +38,7 @@ type printer struct {
 	out    io.Writer
 	colour bool
 	data   string // PrintOptions.Data
-	shell  string // PrintOptions.PrepareShell
+	shell  ShellSetup
 	fix    string // how to get a guided repair, unless that takes the same options
 	begun  bool   // something has been printed
 	err    error  // the first error of out
@@ -66,8 +66,8 @@ type PrintOptions struct {
 	ShowAdvice bool
 	// Data is the value of --data, for the commands that examine other accounts and Regions.
 	Data string
-	// PrepareShell is the command that must precede a repair outside of the shell's account and Region.
-	PrepareShell string
+	// PrepareShell is zero in the shell's account and Region.
+	PrepareShell ShellSetup
 }
 
 // Print writes a report: the verdict, then the problems by urgency, then everything else.
@@ -324,8 +324,8 @@ func (p *printer) steps(title string, steps []diagnosis.Step) {
 		p.hanging("      ", "Run keyward doctor --fix with the same options for a guided repair, "+
 			"or follow these steps:")
 	}
-	if p.shell != "" && slices.ContainsFunc(steps, func(s diagnosis.Step) bool { return s.Command != "" && !s.NeedsSeal }) {
-		p.printf("\nShell For the steps below, open another shell and run:\n      %s\n", terminal.Visible(p.shell))
+	if p.shell.Command != "" && slices.ContainsFunc(steps, func(s diagnosis.Step) bool { return s.Command != "" && !s.NeedsSeal }) {
+		p.printf("\nShell For the steps below, %s\n      %s\n", p.shell.instruction(), terminal.Visible(p.shell.Command))
 	}
 	title = "\n" + title
 	last := strconv.Itoa(len(steps))
@@ -333,7 +333,7 @@ func (p *printer) steps(title string, steps []diagnosis.Step) {
 	for n, s := range steps {
 		p.printf("%s%*d. ", title, len(last), n+1)
 		title = "      "
-		if p.shell != "" && s.NeedsSeal {
+		if p.shell.ReplacesCredentials && s.NeedsSeal {
 			s.Cost += " Run this step in your original shell."
 		}
 		p.hanging(indent, s.Purpose+" "+s.Cost)

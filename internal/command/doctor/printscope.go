@@ -10,6 +10,19 @@ import (
 	"keyward/internal/diagnosis"
 )
 
+// ShellSetup is the command that must precede a repair outside of the shell's account and Region.
+type ShellSetup struct {
+	Command             string
+	ReplacesCredentials bool // steps that need a seal also need the operator's own credentials
+}
+
+func (s ShellSetup) instruction() string {
+	if s.ReplacesCredentials {
+		return "open another shell and run:"
+	}
+	return "select the Region in a shell that has your credentials:"
+}
+
 func scopeTitle(account, region string) string {
 	return "Account " + cmp.Or(account, "unknown") + ", Region " + region
 }

@@ -48,7 +48,7 @@ func (c *Command) printSurvey(
 
 	p.body(first, nil)
 	for _, scope := range detailed {
-		prepareShell := ""
+		var prepareShell ShellSetup
 		if visit := c.in(scope.Account, listed); visit.guest || visit.moved || scope.Region != c.own.Region {
 			prepareShell = visit.prepareShell(scope.Region)
 		}
@@ -79,7 +79,7 @@ func (p *printer) rule(title string) {
 }
 
 // scope prints the report of one account and Region, with the commands that lead there.
-func (p *printer) scope(r diagnosis.Report, prepareShell string) {
+func (p *printer) scope(r diagnosis.Report, prepareShell ShellSetup) {
 	p.rule(scopeTitle(r.Account, r.Region))
 	if r.Error != "" {
 		p.printf("\n%s ", p.symbol(diagnosis.StateUnknown))
@@ -92,7 +92,7 @@ func (p *printer) scope(r diagnosis.Report, prepareShell string) {
 	p.shell = prepareShell
 	p.body(p.sections(r), r.Unchecked)
 	p.fix = ""
-	p.shell = ""
+	p.shell = ShellSetup{}
 }
 
 func (p *printer) healthyScopes(all []diagnosis.Report) {

@@ -55,6 +55,7 @@ func (c *Command) enterScope(ctx context.Context, env target.Env) (aws.Config, e
 	}
 	c.Account = scope.Account
 	c.guest = scope.Account != caller
+	c.redirected = c.guest && !namesAccount
 	c.moved = c.guest || scope.Region != shellRegion
 
 	account := c.own
@@ -173,7 +174,7 @@ func (c *Command) enterAccount(ctx context.Context, env target.Env, account aws.
 			return account, cli.Hinted(
 				fmt.Errorf("repairing account %s requires a seal: %w", c.Account, err),
 				"run this command as root on a keyward host. Or add the seal's flags to the following command, "+
-					"and run both: "+c.prepareShell(account.Region))
+					"and run both: "+c.prepareShell(account.Region).Command)
 		}
 	}
 
@@ -186,16 +187,17 @@ func (c *Command) enterAccount(ctx context.Context, env target.Env, account aws.
 }
 
 // prepareShell returns the command after which a shell can run the steps of a repair in this scope.
-func (c *Command) prepareShell(region string) string {
+func (c *Command) prepareShell(region string) ShellSetup {
 	if !c.guest {
-		return terminal.Command("export", "AWS_REGION="+region, "AWS_DEFAULT_REGION="+region)
+		return ShellSetup{Command: terminal.Command("export", "AWS_REGION="+region, "AWS_DEFAULT_REGION="+region)}
 	}
 
 	command := terminal.Command("keyward", "admin", "open-session", "--account", c.Account, "--region", region)
 	command = c.host.SealCommand(command, c.ownerFlags)
 
 	// The output is for the shell, so a pod must not allocate a terminal.
-	return `eval "$(` + strings.Replace(command, "kubectl exec -it ", "kubectl exec ", 1) + `)"`
+	command = strings.Replace(command, "kubectl exec -it ", "kubectl exec ", 1)
+	return ShellSetup{Command: `eval "$(` + command + `)"`, ReplacesCredentials: true}
 }
 
 func (c *Command) listScopes(ctx context.Context, in operator.ListScopesInput) (out operator.ListScopesOutput, _ error) {

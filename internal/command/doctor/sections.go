@@ -152,7 +152,7 @@ func (p *printer) inOwnShell(s section) section {
 	printBody := s.print
 	s.print = func() {
 		shell := p.shell
-		p.shell = ""
+		p.shell = ShellSetup{}
 		printBody()
 		p.shell = shell
 	}

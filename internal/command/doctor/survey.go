@@ -55,6 +55,11 @@ func (c *Command) examineAll(ctx context.Context, env target.Env) error {
 	} else {
 		err = c.printSurvey(env.Stdout, survey, listed, c.printOptions(env))
 	}
+
+	repairsOwnAccount := func(r diagnosis.Report) bool { return hasRepairs(r) && !c.in(r.Account, listed).guest }
+	if slices.ContainsFunc(survey.Scopes, repairsOwnAccount) {
+		c.hintCredentials(env)
+	}
 	return cmp.Or(err, exitStatus(survey.Status))
 }
 

@@ -38,7 +38,7 @@ type Config struct {
 	// Operator is set if AWS signs with a session that an operator has opened in another account. It has
 	// the operator's own credentials, for the operations that need installation-wide permissions.
 	Operator aws.CredentialsProvider
-	// NoKeyTest says why the key of a diagnosis cannot be tested. It is nil if that can be tried.
+	// NoKeyTest says why the session cannot test the key of a diagnosis. It is nil if it can try.
 	NoKeyTest *diagnosis.Missing
 	// InStores returns the account's KMS keys that are in custom key stores, and how many others the caller may not describe. If it is nil,
 	// they are read from the endpoint.
@@ -237,7 +237,7 @@ func callKeyward[T any](ctx context.Context, g *gatherer, operation string, in a
 	})
 }
 
-// asOperator returns a gatherer for callKeyward that signs with Config.Operator, if that is set.
+// asOperator returns a gatherer for callKeyward and KMS that signs with Config.Operator, if that is set.
 func (g *gatherer) asOperator() *gatherer {
 	if g.Operator == nil {
 		return g
@@ -245,6 +245,7 @@ func (g *gatherer) asOperator() *gatherer {
 
 	operator := &gatherer{Config: g.Config}
 	operator.AWS.Credentials = g.Operator
+	operator.kms = kms.NewFromConfig(operator.AWS)
 	return operator
 }
 

@@ -158,17 +158,38 @@ func (g *gatherer) key(ctx context.Context, name string) (*diagnosis.Key, error)
 	}
 	if g.NoKeyTest != nil {
 		if k.Metadata.Enabled {
-			k.Use.Missing = g.NoKeyTest
+			k.Use, k.OnlyEncrypted = g.trySharedKey(ctx, k.Metadata)
 		}
 		return k, nil
 	}
-	_, err = g.kms.Encrypt(ctx, &kms.EncryptInput{KeyId: k.Metadata.KeyId, Plaintext: []byte("dry run"), DryRun: aws.Bool(true)})
-	if refused, ok := errors.AsType[smithy.APIError](err); ok && isDenied(refused.ErrorCode()) {
-		k.Denied = refused.ErrorMessage()
+	if denial := g.encryptDenial(ctx, k.Metadata.KeyId); denial != nil {
+		k.Denied = denial.ErrorMessage()
 	} else if k.Metadata.Enabled {
 		k.Use, k.OnlyEncrypted = g.tryKey(ctx, &k.Metadata)
 	}
 	return k, nil
+}
+
+// encryptDenial returns nil unless a dry run shows that the caller may not encrypt with a key.
+func (g *gatherer) encryptDenial(ctx context.Context, key *string) smithy.APIError {
+	_, err := g.kms.Encrypt(ctx, &kms.EncryptInput{KeyId: key, Plaintext: []byte("dry run"), DryRun: aws.Bool(true)})
+	if refused, ok := errors.AsType[smithy.APIError](err); ok && isDenied(refused.ErrorCode()) {
+		return refused
+	}
+	return nil
+}
+
+// trySharedKey is tryKey with the operator's own credentials, which another account may allow.
+func (g *gatherer) trySharedKey(
+	ctx context.Context, key kmstypes.KeyMetadata,
+) (_ diagnosis.Fact[*diagnosis.Failure], onlyEncrypted *diagnosis.Missing) {
+	operator := g.asOperator()
+	key.KeyId = key.Arn
+
+	if operator.encryptDenial(ctx, key.KeyId) != nil {
+		return diagnosis.Fact[*diagnosis.Failure]{Missing: g.NoKeyTest}, nil
+	}
+	return operator.tryKey(ctx, &key)
 }
 
 // tryKey encrypts and decrypts with a key, because only a use shows the state of its material. The caller need not be allowed to decrypt.
