@@ -209,7 +209,7 @@ groups:
         expr: min(keyward_ending_remaining_seconds{kind="key-deletion"})
         labels: {severity: ticket}
         annotations:
-          summary: A KMS key will be deleted in {{ $value | humanizeDuration }}. To identify it, run keyward doctor in its account and Region.
+          summary: A KMS key will be deleted in {{ $value | humanizeDuration }}. To identify it, run keyward doctor --all.
           runbook: docs/troubleshooting/alerts.md#keydeletionscheduled
       - alert: KeyMaterialExpires
         # Short-lived key material is reported only in the last quarter of its lifetime.
