@@ -126,7 +126,7 @@ func (l *backupLab) node(b *testing.B, up *aged) *aged {
 	location := []string{"--database", url, "--seal-key", l.seal}
 
 	restored := l.restore(b, up, file, location...)
-	b.ReportMetric(estimateRatio(file, restored.elapsed, false), "unlimited-estimate/real")
+	b.ReportMetric(estimateRatio(file, restored.elapsed, diagnosis.RestoreKind{OnPostgres: true}), "unlimited-estimate/real")
 	must.Do(b, os.Remove(file))
 
 	db := must.Get(sql.Open("pgx", url))
@@ -139,8 +139,8 @@ func (l *backupLab) node(b *testing.B, up *aged) *aged {
 
 func fileSize(path string) int64 { return must.Get(os.Stat(path)).Size() }
 
-func estimateRatio(file string, elapsed time.Duration, withCheck bool) float64 {
-	return diagnosis.RestoreTime(fileSize(file), withCheck).Seconds() / elapsed.Seconds()
+func estimateRatio(file string, elapsed time.Duration, kind diagnosis.RestoreKind) float64 {
+	return diagnosis.RestoreTime(fileSize(file), kind).Seconds() / elapsed.Seconds()
 }
 
 func (l *backupLab) measure(b *testing.B, kind string, a *aged) {
@@ -164,8 +164,11 @@ func (l *backupLab) measure(b *testing.B, kind string, a *aged) {
 	b.ReportMetric(0, "ns/op")
 	b.ReportMetric(check.cpu.Seconds(), "check-cpu-s")
 	b.ReportMetric(float64(fileSize(backup.output))/1e6, "file-MB")
-	b.ReportMetric(estimateRatio(backup.output, restore.elapsed, false), "estimate/real")
-	b.ReportMetric(estimateRatio(backup.output, check.elapsed+restore.elapsed, true), "checked-estimate/real")
+
+	way := diagnosis.RestoreKind{OnPostgres: kind == "postgres"}
+	b.ReportMetric(estimateRatio(backup.output, restore.elapsed, way), "estimate/real")
+	way.WithCheck = true
+	b.ReportMetric(estimateRatio(backup.output, check.elapsed+restore.elapsed, way), "checked-estimate/real")
 }
 
 // BenchmarkFixedDisk sends the same calls on each of twelve simulated days to the last release, to

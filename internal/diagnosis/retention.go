@@ -22,14 +22,25 @@ const (
 	UsualBackupLimit = 2_000_000_000
 
 	// Bytes of a backup file per second, from BenchmarkLimitedBackup.
-	checkRate   = 40_000_000
-	restoreRate = 10_000_000
+	checkRate    = 40_000_000
+	sqliteRate   = 10_000_000
+	postgresRate = 20_000_000
 )
 
-// RestoreTime estimates how long a backup file takes to restore, perhaps after a check of it.
-func RestoreTime(size int64, withCheck bool) time.Duration {
-	seconds := float64(size) / restoreRate
-	if withCheck {
+// RestoreKind is what the duration of a restore depends on, beside the file's size.
+type RestoreKind struct {
+	WithCheck  bool // the backup is verified first
+	OnPostgres bool
+}
+
+// RestoreTime estimates how long a backup file takes to restore.
+func RestoreTime(size int64, kind RestoreKind) time.Duration {
+	seconds := float64(size) / sqliteRate
+	if kind.OnPostgres {
+		seconds = float64(size) / postgresRate
+	}
+
+	if kind.WithCheck {
 		seconds += float64(size) / checkRate
 	}
 	return time.Duration(seconds * float64(time.Second))
@@ -58,6 +69,7 @@ type RetentionFacts struct {
 	BackupLimit int64 // 0 without one
 	Changed     time.Time
 	Ignored     string // why the stored limits do not apply, or ""
+	HasNodes    bool
 
 	Oldest time.Time // of the events in the database, or zero
 	Now    time.Time // by the installation's clock, like the other times
@@ -122,7 +134,8 @@ func (f RetentionFacts) checkRestoreTime(last *LastFile) []Check {
 	if f.BackupLimit > 0 && f.Changed.After(last.Time) { // the next backup obeys it
 		size = min(size, f.BackupLimit)
 	}
-	took := RestoreTime(size, true)
+	kind := RestoreKind{WithCheck: true, OnPostgres: f.HasNodes}
+	took := RestoreTime(size, kind)
 	if took <= SlowRestore {
 		return nil
 	}
@@ -135,7 +148,7 @@ func (f RetentionFacts) checkRestoreTime(last *LastFile) []Check {
 			Cost:    "Archive the log files, which have the older events.",
 			Command: retentionCommand(usualBackupFlag()...),
 		})}
-	case RestoreTime(f.BackupLimit, true) <= SlowRestore && size > 2*f.BackupLimit:
+	case RestoreTime(f.BackupLimit, kind) <= SlowRestore && size > 2*f.BackupLimit:
 		text += " The backup exceeds the limit for its events, for example because of --event-days."
 	}
 	return []Check{remark(CheckRetention, text)}

@@ -18,6 +18,8 @@ func TestSlowRestores(t *testing.T) {
 	}{
 		"quick":                {size: 3 * gb},
 		"slow":                 {size: 100 * gb, state: StateAtRisk, command: "retention --in-backups 2GB"},
+		"slow on a host":       {size: 10 * gb, state: StateAtRisk, command: "retention --in-backups 2GB"},
+		"quicker on nodes":     {facts: RetentionFacts{HasNodes: true}, size: 10 * gb},
 		"only --days is set":   {RetentionFacts{Days: 30, Changed: after}, 100 * gb, StateAtRisk, "--in-backups 2GB"},
 		"limited just now":     {facts: RetentionFacts{BackupLimit: 2 * gb, Changed: after}, size: 100 * gb},
 		"the limit is ignored": {RetentionFacts{BackupLimit: 2 * gb, Changed: before}, 100 * gb, StateUnknown, ""},

@@ -26,6 +26,7 @@ type GetTrailRetentionOutput struct {
 
 	Time        time.Time
 	OldestEvent *time.Time // in the database
+	HasNodes    bool       // of `keyward serve`
 
 	WritesLogFiles bool
 	LosesEvents    bool   // an operator has accepted that events expire without a log file
@@ -55,7 +56,7 @@ const MinBackupBytes = 1_000_000
 func (s *InstallationService) getTrailRetention(
 	ctx context.Context, _ *operation.Call, _ *GetTrailRetentionInput,
 ) (*GetTrailRetentionOutput, error) {
-	out := &GetTrailRetentionOutput{Time: s.Clock.Now()}
+	out := &GetTrailRetentionOutput{Time: s.Clock.Now(), HasNodes: s.hsms.hasNodes()}
 
 	// The limits must be accessible even if the database is too large or too busy for a measurement.
 	if v, err := s.Trail.DailyVolume(ctx); err == nil {
@@ -138,7 +139,7 @@ func (s *InstallationService) putTrailRetention(
 // checks report a corrupted record.
 func (s *DoctorService) retentionFacts(ctx context.Context) diagnosis.RetentionFacts {
 	trail := s.groups.Trail.Trail
-	facts := diagnosis.RetentionFacts{Now: s.Clock.Now()}
+	facts := diagnosis.RetentionFacts{Now: s.Clock.Now(), HasNodes: s.groups.HSMs.hasNodes()}
 
 	limits, err := trail.Limits(ctx)
 	if errors.Is(err, cloudtrail.ErrUntrustedLimits) {

@@ -24,7 +24,7 @@ func OfferWithoutEvents(ctx context.Context, env cli.Env, from *backup.Restorati
 		return nil
 	}
 	file, size := from.EventsFile(ctx)
-	took := diagnosis.RestoreTime(size, pace.WithCheck)
+	took := diagnosis.RestoreTime(size, diagnosis.RestoreKind{WithCheck: pace.WithCheck, OnPostgres: from.Database != ""})
 	if took <= diagnosis.SlowRestore {
 		return nil
 	}

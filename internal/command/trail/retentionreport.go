@@ -79,7 +79,8 @@ func (r retention) forecast(daily operator.DailyEvents) forecast {
 		f.BackupHours *= float64(r.BackupBytes) / float64(f.BackupBytes)
 		f.BackupBytes = r.BackupBytes
 	}
-	f.RestoreSeconds = diagnosis.RestoreTime(f.BackupBytes, true).Seconds()
+	kind := diagnosis.RestoreKind{WithCheck: true, OnPostgres: r.HasNodes}
+	f.RestoreSeconds = diagnosis.RestoreTime(f.BackupBytes, kind).Seconds()
 
 	if kept := aws.ToInt64(r.LogFileDays); kept > 0 {
 		f.LogFileBytes = new(daily.LogFileBytes * (kept + 1)) // and today's
