@@ -99,7 +99,7 @@ test('pages make less than a call a second while another key changes twice a sec
   const context = (await signedIn()).context()
   await context.clock.install()
   const tabs = []
-  for (const [at, text] of [[`keys/${first}`, 'CreateAlias'], ['', 'Everything is healthy'], ['keys', 'app/other'], [`key-stores/${store}`, 'app/a']]) {
+  for (const [at, text] of [[`keys/${first}`, 'CreateAlias'], ['', 'This account and Region are healthy'], ['keys', 'app/other'], [`key-stores/${store}`, 'app/a']]) {
     const tab = await context.newPage()
     await tab.goto(`${start}#/${region}/${at}`)
     await tab.getByText(text).first().waitFor()
