@@ -64,7 +64,7 @@ async function picture(page, path) {
     const originals = /** @type {Map<Node, string>} */ (new Map())
     while (texts.nextNode()) {
       const text = String(texts.currentNode.nodeValue)
-      const usual = text.replace(/\/\S+\/TestConsole\w+\/\d+\/data/g, '/var/lib/keyward').replace(/\/\S+\/keyward-binary-\d+/g, '/usr/bin')
+      const usual = text.replace(/\/\S+\/TestConsole\w+\/\d+\/data/g, 'keyward-data').replace(/\/\S+\/keyward-binary-\d+/g, '/usr/bin')
       if (usual === text) continue
       originals.set(texts.currentNode, text)
       texts.currentNode.nodeValue = usual
