@@ -3,7 +3,6 @@ package cloudtrail
 import (
 	"bufio"
 	"cmp"
-	"compress/gzip"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -19,6 +18,7 @@ import (
 	"keyward/internal/base/arn"
 	"keyward/internal/base/durable"
 	"keyward/internal/base/fault"
+	"keyward/internal/base/stablegzip"
 )
 
 // logsDue reports whether log files must be delivered.
@@ -322,13 +322,12 @@ func (s *Service) writeDigest(ctx context.Context, f *File) error {
 	return durable.WriteFile(s.file(sidecar(f.Path)), metadata{f.Signature, signatureName, f.FileHash}.text())
 }
 
-// writeCompressed writes a file with the text of write, and sets its hashes. Files that are written again must have the same bytes, so the
-// library and its level stay. Its output does not depend on the sizes of the writes.
+// writeCompressed writes a file with the text of write, and sets its hashes. Files that are written again must have the same bytes.
 func writeCompressed(name string, f *File, write func(io.Writer) error) error {
 	return durable.WriteWith(name, func(file io.Writer) error {
 		text, raw := sha256.New(), sha256.New()
 		buffered := bufio.NewWriterSize(io.MultiWriter(file, raw), 64<<10)
-		w, _ := gzip.NewWriterLevel(buffered, gzip.BestSpeed) // the level is valid
+		w := stablegzip.NewWriter(buffered)
 		if err := write(io.MultiWriter(w, text)); err != nil {
 			return err
 		}
