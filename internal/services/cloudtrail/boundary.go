@@ -76,6 +76,14 @@ func (s *Service) raiseBoundary(ctx context.Context, tx WritableSettings, to tim
 	return s.putSigned(ctx, tx, boundarySetting, to.UTC())
 }
 
+// precedes reports whether all events of a log file, or of a digest's log files, are before a time.
+func (f *File) precedes(boundary time.Time) bool {
+	if f.Kind == Digest {
+		return !f.End.Add(time.Second).After(boundary) // End is truncated
+	}
+	return f.Newest.Before(boundary)
+}
+
 // NoteMissing records that a restored database lacks the events before a time.
 func (s *Service) NoteMissing(ctx context.Context, before time.Time) error {
 	if _, err := s.openSigner(ctx, math.MaxInt64); err != nil { // creates the first key

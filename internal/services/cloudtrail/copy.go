@@ -51,7 +51,7 @@ func (s *Service) copyFiles(ctx context.Context) error {
 			return nil
 		}
 		there, err := s.has(f)
-		if expired := f.End.Before(v.boundary) || f.Kind == Log && f.Newest.Before(v.boundary); !there && expired {
+		if !there && f.precedes(v.boundary) {
 			elsewhere++
 		} else if !there {
 			missing = append(missing, f)

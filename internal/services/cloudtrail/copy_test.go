@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"keyward/internal/keywardtest/must"
 	trail "keyward/internal/services/cloudtrail"
 )
 
@@ -33,5 +34,37 @@ func TestNodesCopyFiles(t *testing.T) {
 		if r := w.verifyFolder(dir, true); len(r.Findings) != 0 || r.Digests != 3 || r.Logs != 3 || r.Records != len(w.kept) {
 			t.Errorf("%s: %+v", dir, r)
 		}
+	}
+}
+
+// A new node writes each file that the record of a restore does not excuse.
+func TestNewNodeAfterLimitedRestore(t *testing.T) {
+	for name, untilEvent := range map[string]time.Duration{
+		"an empty digest before the boundary": time.Minute,
+		"a digest in the boundary's second":   time.Second / 4,
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			w.ownRegion()
+			w.keep("Expired", nil)
+			w.deliver()
+			w.now = w.now.Add(2 * time.Hour)
+			w.runOnce()
+
+			boundary := w.now.Add(time.Minute).Truncate(time.Second).Add(time.Second / 4)
+			w.now = boundary.Add(untilEvent)
+			w.keep("Kept", nil)
+			w.deliver()
+
+			must.Do(t, w.NoteMissing(t.Context(), boundary))
+			must.Do(t, w.NoteAbsentFiles(t.Context()))
+
+			dir := filepath.Join(w.dir, "new")
+			w.Service = w.node(dir)
+			w.runOnce()
+			if r := w.verifyFolder(dir, true); len(r.Findings) != 0 || r.Records != 1 {
+				t.Errorf("got %+v", r)
+			}
+		})
 	}
 }

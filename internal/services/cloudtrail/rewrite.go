@@ -103,7 +103,11 @@ func (s *Service) NoteAbsentFiles(ctx context.Context) error {
 
 	r := Removed{Restored: true}
 	err = s.config.Store.Files(ctx, 0, func(f *File) error {
-		if f.Kind == Log && f.Newest.Before(since) {
+		switch {
+		case !f.precedes(since):
+		case f.Kind == Digest: // it may list no file
+			r.Until = max(r.Until, f.Seq)
+		default:
 			r.Until = max(r.Until, f.Digest)
 		}
 		return nil
