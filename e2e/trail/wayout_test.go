@@ -92,7 +92,7 @@ keyward admin trail verify
 (umask 077; head -c 24 /dev/urandom | base64 > passphrase)
 TMPDIR=$PWD keyward admin backup --to night.kwb --passphrase-file passphrase
 keyward admin restore night.kwb --data restored --passphrase-file passphrase
-keyward admin trail verify --data restored`, ""), "an operator removes them", `"eventName":"RemoveEvents"`, ": valid, but incomplete")
+keyward admin trail verify --data restored`, ""), "may be missing", `"eventName":"RemoveEvents"`, ": valid, but incomplete")
 	keywardtest.WantTexts(t, scrapeMetrics(t, i), "keyward_audit_export_gap 1")
 }
 
