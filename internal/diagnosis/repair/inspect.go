@@ -56,7 +56,7 @@ func (r *Runner) inspect(ctx context.Context, name string) (store, error) {
 	current, err := r.performer().Store(ctx, name)
 	if hasCode(err, storeNotFound) {
 		reason := fmt.Sprintf("key store %s does not exist in this account in %s", name, r.AWS.Region)
-		return store{}, &Error{reason, "to list the key stores: keyward doctor"}
+		return store{}, &Error{reason, "to list the key stores of all accounts and Regions: keyward doctor --all"}
 	}
 
 	if err == nil && !isSettled(current) {
