@@ -57,7 +57,7 @@ func read(t testing.TB, path, name string) (steps []step) {
 			words.WriteString(strings.TrimSpace(text) + " ")
 		}
 	}
-	if words := words.String(); pressing.MatchString(words) {
+	if words := words.String(); counts && pressing.MatchString(words) {
 		steps = append(steps, step{words: words, interrupt: true})
 	}
 	if len(steps) == 0 {
