@@ -120,7 +120,7 @@ func (s *retentionSimulation) stayAway() {
 	s.retention("--days 2 --yes")
 	for range 4 {
 		s.calls = append(s.calls, s.encrypt(20)...)
-		s.sh("keyward admin trail deliver; keyward clock advance 24h")
+		s.sh("keyward clock advance 24h; keyward admin trail deliver") // or a file could span two days
 	}
 	s.awaitPruning()
 	s.raise()
