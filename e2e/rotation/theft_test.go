@@ -20,13 +20,29 @@ const theftPage = "../../docs/troubleshooting/key-compromise.md"
 
 // try is something that the holder of a stolen copy attempts. It returns nil if that works.
 type try[Scene any] struct {
-	row string // the first cell
+	row string // in revoked, or in the page's table of residual risks
 	do  func(Scene) error
 }
 
-// theftRows returns the second cells of a table of the page, by the first ones.
-func theftRows(heading string) map[string]string {
-	_, section, _ := strings.Cut(string(must.Get(os.ReadFile(theftPage))), "\n### "+heading+"\n")
+// revoked says from which step of the page an attempt fails.
+var revoked = map[string]string{
+	"send control plane commands to running HSMs":                                    "always",
+	"decrypt the current `root.key`":                                                 "step 2",
+	"decrypt later database copies, backup files and cluster backups":                "step 3",
+	"forge access keys, sessions or policies by writing rows under the old root key": "step 3",
+	"use the stolen access keys":                                                     "step 4",
+	"log in to the running HSMs":                                                     "step 5",
+	"use sessions, including those created after the compromise":                     "step 6",
+	"use or forge import tokens":                                                     "step 6",
+	"sign later audit log digests":                                                   "step 6",
+	"impersonate the endpoint to clients with the new `endpoint.crt`":                "step 6",
+	"use the ACME account, or its certificate with clients that check revocations":   "step 6",
+	"decrypt new ciphertexts of rotated KMS keys":                                    "step 8",
+}
+
+// residualRisks returns the second cells of the page's table, by the first ones.
+func residualRisks() map[string]string {
+	_, section, _ := strings.Cut(string(must.Get(os.ReadFile(theftPage))), "\n## Residual risks\n")
 	section, _, _ = strings.Cut(section, "\n#")
 	_, section, _ = strings.Cut(section, "|---|\n")
 	rows := map[string]string{}
@@ -38,15 +54,11 @@ func theftRows(heading string) map[string]string {
 	return rows
 }
 
-func lostRows() map[string]string      { return theftRows("Revoked capabilities") }
-func remainingRows() map[string]string { return theftRows("Residual risks") }
-
 // tryAll compares the outcome of each try with the page.
 func tryAll[Scene any](t *testing.T, scene Scene, tries []try[Scene], afterSteps bool) {
 	t.Helper()
-	lost := lostRows()
 	for n, one := range tries {
-		since, isLost := lost[one.row]
+		since, isLost := revoked[one.row]
 		want := !isLost || !afterSteps && since != "always"
 		if err := one.do(scene); (err == nil) != want {
 			t.Errorf("try %d, %q, after the steps: %t, must work: %t, but its error is %v", n, one.row, afterSteps, want, err)
@@ -65,7 +77,7 @@ func TestEachRowOfATheftIsTried(t *testing.T) {
 		tried = append(tried, one.row)
 	}
 	slices.Sort(tried)
-	listed := slices.AppendSeq(slices.Collect(maps.Keys(lostRows())), maps.Keys(remainingRows()))
+	listed := slices.AppendSeq(slices.Collect(maps.Keys(revoked)), maps.Keys(residualRisks()))
 	slices.Sort(listed)
 	if tried = slices.Compact(tried); !slices.Equal(tried, listed) {
 		t.Errorf("the tests try\n%s\n\nbut the page lists\n%s", strings.Join(tried, "\n"), strings.Join(listed, "\n"))
