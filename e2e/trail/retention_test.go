@@ -119,9 +119,12 @@ func (s *busySite) awaitPruning() {
 	r := s.retention("")
 	cutoff := r.Time.AddDate(0, 0, -int(r.Days)).Add(-2 * time.Hour)
 
-	s.Await("old events to leave the database", func() bool {
-		return s.number(fmt.Sprint(`SELECT count(*) FROM trail_segment WHERE last_ms < `, cutoff.UnixMilli())) == 0
-	})
+	// Files expire whole. The events of backups and restores lack the rehearsal clock's offset, so they
+	// can share a file with much later ones.
+	query := fmt.Sprint(`SELECT count(*) FROM trail_segment s LEFT JOIN trail_file f ON f.seq = s.file
+		WHERE coalesce(f.newest_ms, s.last_ms) < `, cutoff.UnixMilli())
+
+	s.Await("old events to leave the database", func() bool { return s.number(query) == 0 })
 }
 
 func (s *busySite) backUp(flags string) (file string) {
