@@ -38,6 +38,16 @@ func (p *patient) addTeam(account, region string) team {
 	return team{account: account, region: region}
 }
 
+// hostWithTeam starts a parallel test on a single host with a second account.
+func hostWithTeam(t *testing.T) (*patient, team) {
+	t.Parallel()
+	keywardtest.NeedTools(t)
+
+	p := &patient{t: t, dir: t.TempDir()}
+	p.Installation = keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty"}})
+	return p, p.addTeam("444455556666", "eu-west-1")
+}
+
 // survey returns the result of `keyward doctor --all`, which must exit with a status.
 func (p *patient) survey(prelude string, status int) (s diagnosis.Survey) {
 	p.t.Helper()
@@ -233,12 +243,8 @@ func TestOperatorFindsStrandedKeyOfTeam(t *testing.T) {
 
 // A survey that could not cover every account is never healthy.
 func TestIncompleteSurveyIsUnknown(t *testing.T) {
-	t.Parallel()
-	keywardtest.NeedTools(t)
-
-	p := &patient{t: t, dir: t.TempDir()}
-	p.Installation = keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty"}})
-	p.sh(p.addTeam("444455556666", "eu-west-1").as() + "aws kms create-key")
+	p, m := hostWithTeam(t)
+	p.sh(m.as() + "aws kms create-key")
 	p.survey("", 0)
 
 	for n, action := range []string{"keyward:ListScopes", "keyward:OpenAccountSession"} {
@@ -260,12 +266,7 @@ func TestIncompleteSurveyIsUnknown(t *testing.T) {
 
 // Without --fix, the operator can test only the keys that a team has shared.
 func TestOperatorTestsSharedKey(t *testing.T) {
-	t.Parallel()
-	keywardtest.NeedTools(t)
-
-	p := &patient{t: t, dir: t.TempDir()}
-	p.Installation = keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty"}})
-	m := p.addTeam("444455556666", "eu-west-1")
+	p, m := hostWithTeam(t)
 
 	createKey := func(accounts string) string {
 		policy := `{"Statement": {"Effect": "Allow", "Principal": {"AWS": [` + accounts + `]}, "Action": "kms:*", "Resource": "*"}}`
@@ -278,12 +279,7 @@ func TestOperatorTestsSharedKey(t *testing.T) {
 
 // The operator's own HSM password must not lock the admin of the team that an ID leads to.
 func TestLoginStaysInItsAccount(t *testing.T) {
-	t.Parallel()
-	keywardtest.NeedTools(t)
-
-	p := &patient{t: t, dir: t.TempDir()}
-	p.Installation = keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty"}})
-	m := p.addTeam("444455556666", "eu-west-1")
+	p, m := hostWithTeam(t)
 	created := p.sh(m.as() + "keyward admin create-key-store Payments --to hsms")
 	m.store = regexp.MustCompile(`cks-\w+`).FindString(created)
 
