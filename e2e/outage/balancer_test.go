@@ -23,6 +23,7 @@ func TestBalancerPrefersFreshNodes(t *testing.T) {
 	first, second := w.nodes[0], w.nodes[1]
 	key := first.createKey()
 	for _, n := range w.nodes {
+		n.awaitKeys() // a later poll would drop the new key and access key from memory
 		n.Await("the node to use the key", func() bool { return n.encrypt(key) == nil })
 	}
 
