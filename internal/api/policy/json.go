@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -20,11 +21,15 @@ func WhyNotJSON(document []byte) (why string, odd bool) {
 	if !ok {
 		return repeatedName(document), false
 	}
-	at := max(0, int(syntax.Offset)-1)
+
+	// The offset follows the character's first byte in Go 1.26, and its last byte in later versions.
+	_, size := utf8.DecodeLastRune(document[:syntax.Offset])
+	at := int(syntax.Offset) - size
+
 	line := 1 + bytes.Count(document[:at], []byte("\n"))
 	r, _ := utf8.DecodeRune(document[at:])
 	switch {
-	case r < utf8.RuneSelf || r == utf8.RuneError:
+	case r < utf8.RuneSelf || r == utf8.RuneError || isTruncated(document):
 		return fmt.Sprintf("line %d: %v", line, syntax), false
 	case r == '\u00a0':
 		return fmt.Sprintf("line %d has a no-break space (U+00A0) outside of quotation marks", line), true
@@ -35,6 +40,12 @@ func WhyNotJSON(document []byte) (why string, odd bool) {
 	default:
 		return fmt.Sprintf("line %d has the invisible character %U outside of quotation marks", line, r), true
 	}
+}
+
+// isTruncated reports whether a text ends in the middle of a JSON value.
+func isTruncated(document []byte) bool {
+	err := json.NewDecoder(bytes.NewReader(document)).Decode(new(any))
+	return errors.Is(err, io.ErrUnexpectedEOF)
 }
 
 // repeatedName returns where an object has a name twice, which encoding/json accepts, or "".
