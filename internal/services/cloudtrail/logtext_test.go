@@ -2,7 +2,6 @@ package cloudtrail_test
 
 import (
 	"bytes"
-	"compress/gzip"
 	"errors"
 	"os"
 	"path/filepath"
@@ -13,6 +12,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/cloudtrail"
 
 	"keyward/internal/api/audit"
+	"keyward/internal/base/stablegzip"
 	"keyward/internal/keywardtest/must"
 )
 
@@ -41,7 +41,7 @@ func TestLogFileIsCompressedAsInOnePiece(t *testing.T) {
 			continue
 		}
 		var want bytes.Buffer
-		z := must.Get(gzip.NewWriterLevel(&want, gzip.BestSpeed))
+		z := stablegzip.NewWriter(&want)
 		_, err := z.Write(w.read(path))
 		must.Do(t, errors.Join(err, z.Close()))
 		if !bytes.Equal(must.Get(os.ReadFile(filepath.Join(w.trailDir(), path))), want.Bytes()) {

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,6 +17,9 @@ const (
 	headTime = 3 * time.Second
 	readTime = 20 * time.Second
 	idleTime = time.Minute
+
+	// linger is how long net/http keeps a connection with an unfinished body, from Go 1.27 on, so that its answer arrives.
+	linger = 500 * time.Millisecond
 )
 
 // limited is a connection to a server with time limits, in a synctest bubble with its own clock.
@@ -57,14 +61,14 @@ func (l limited) read() reply {
 	return r
 }
 
-// closedAfter checks that the server closes the connection at the given time, with no answer but a refusal of the head.
-func (l limited) closedAfter(since time.Time, want time.Duration) {
+// closedAfter checks that the server closes the connection at one of the given times, with no answer but a refusal of the head.
+func (l limited) closedAfter(since time.Time, want ...time.Duration) {
 	l.t.Helper()
 	rest, err := io.ReadAll(l.reader)
 	if answered := len(rest) > 0 && !bytes.HasPrefix(rest, []byte("HTTP/1.1 400 ")); err != nil || answered {
 		l.t.Errorf("%q, %v came", rest, err)
 	}
-	if took := time.Since(since); took != want {
+	if took := time.Since(since); !slices.Contains(want, took) {
 		l.t.Errorf("closed after %v, not %v", took, want)
 	}
 }
@@ -127,7 +131,7 @@ func TestBodiesHaveTheirTime(t *testing.T) {
 				if took := time.Since(start); !r.Close || took != readTime {
 					t.Errorf("closed: %v, after %v", r.Close, took)
 				}
-				l.closedAfter(start, readTime)
+				l.closedAfter(start, readTime, readTime+linger)
 			})
 		})
 	}
@@ -153,7 +157,7 @@ func TestHandlersBoundTheBody(t *testing.T) {
 		if r := l.read(); !r.Close {
 			t.Error("the connection goes on")
 		}
-		l.closedAfter(start, time.Second)
+		l.closedAfter(start, time.Second, time.Second+linger)
 	})
 }
 
