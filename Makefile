@@ -72,7 +72,9 @@ lint: dist/staticcheck ## gofmt, vet and staticcheck, in all modules, and GCC's 
 	cd tools && go vet -tags long ./... && ../dist/staticcheck -tags long ./...
 	cd conformance && unset CGO_ENABLED && go vet ./... && ../dist/staticcheck ./...
 
-dist/staticcheck: tools/go.mod
+# It must be built with the Go whose library it reads.
+.PHONY: dist/staticcheck
+dist/staticcheck:
 	go build -C tools -o ../$@ honnef.co/go/tools/cmd/staticcheck
 
 # The modules of AWS's SDK for the services that keyward serves.
