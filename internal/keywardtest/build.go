@@ -138,8 +138,8 @@ func compileOnce(root, program, path string, flags ...string) error {
 	})
 }
 
-// static builds a program without C code, as it is released.
-var static = []string{"CGO_ENABLED=0"}
+// static builds a program without C code or experiments, as it is released.
+var static = []string{"CGO_ENABLED=0", "GOEXPERIMENT="}
 
 // cgoSetting returns the variables with which to build a program. After a plain `go test` there are
 // none, because Go would compile every package again for another setting. The runner of the long
@@ -147,7 +147,7 @@ var static = []string{"CGO_ENABLED=0"}
 func cgoSetting(flags []string) []string {
 	switch {
 	case slices.Contains(flags, "-race"):
-		return []string{"CGO_ENABLED=1"}
+		return []string{"CGO_ENABLED=1", "GOEXPERIMENT=nosizespecializedmalloc"} // see gate/builds.go
 	case os.Getenv("KEYWARD_PROGRAMS") != "":
 		return static
 	default:

@@ -27,9 +27,13 @@ type build struct {
 
 var builds = map[string]build{
 	plain: {},
-	race:  {flags: raceFlags, env: []string{"CGO_ENABLED=1"}},
+	race:  {flags: raceFlags, env: []string{"CGO_ENABLED=1", generalAllocator}},
 	fips:  {env: []string{"GODEBUG=fips140=on"}, onDisk: true},
 }
+
+// generalAllocator is needed for the packages that raceFlags exempts. From Go 1.27 on, they would allocate small objects without
+// telling the race detector, which then reports races with the objects that had those addresses before.
+const generalAllocator = "GOEXPERIMENT=nosizespecializedmalloc"
 
 var raceFlags = []string{
 	"-race",
