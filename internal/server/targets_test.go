@@ -5,6 +5,7 @@ package server
 import (
 	"cmp"
 	"crypto/sha256"
+	"encoding/base64"
 	"encoding/hex"
 	"errors"
 	"io"
@@ -26,6 +27,7 @@ import (
 
 	"keyward/internal/api/operation"
 	"keyward/internal/base/arn"
+	"keyward/internal/installation"
 	"keyward/internal/keywardtest/wait"
 	"keyward/internal/provision"
 	"keyward/internal/services/identity"
@@ -130,6 +132,13 @@ func newScript(t *testing.T) *script {
 		"backupPolicy": strconv.Quote(`{"Statement":{"Effect":"Allow","Principal":{"AWS":"444455556666"},"Action":"cloudhsm:DescribeBackups","Resource":"*"}}`),
 		"rule":         "IpPermissions.1.IpProtocol=tcp&IpPermissions.1.FromPort=1&IpPermissions.1.ToPort=1&IpPermissions.1.IpRanges.1.CidrIp=10.0.0.0/8",
 	}
+
+	sealer, err := installation.NewRequestSealer(t.Context(), installation.Config{Data: config.Data})
+	s.must(err)
+	proof, err := sealer.SealProof("444455556666")
+	s.must(err)
+	s.values["sealProof"] = base64.StdEncoding.EncodeToString(proof)
+
 	return s
 }
 
