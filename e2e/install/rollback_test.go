@@ -156,6 +156,53 @@ func TestRollbackKeepsReturnedKeys(t *testing.T) {
 	h.upgradeShell("keyward admin trail deliver; keyward admin trail verify")
 }
 
+// ageAnEvent enables the test clock, and makes the only DisableKey event four days old.
+const ageAnEvent = `
+echo 'dev: true' >>/etc/keyward/keyward.yaml
+systemctl restart keyward; keyward admin ready --hsms --wait 3m
+
+kms DisableKey "$(jq '{KeyId}' disabled.json)"
+keyward admin trail deliver; keyward clock advance 4d
+`
+
+// oldEventsFunction compares the number of DisableKey events with its argument.
+const oldEventsFunction = `
+old_events() {
+	aws cloudtrail lookup-events --output json \
+		--lookup-attributes AttributeKey=EventName,AttributeValue=DisableKey |
+		jq -e --argjson want "$1" '.Events | length | debug == $want'
+}
+`
+
+// TestRollbackAfterRetention returns to a release that knows no retention, after events have expired.
+func TestRollbackAfterRetention(t *testing.T) {
+	h := newHostOfLastRelease(t, newNetwork(t), resolveToSelf)
+	h.sh(scriptedSetup)
+
+	// step runs a script under traffic, adds two keys, and decrypts with all keys so far.
+	names := "old old-hsm"
+	step := func(name, script string) {
+		t.Helper()
+		names += " " + name + " " + name + "-hsm"
+		h.upgradeShell(oldEventsFunction + startTraffic + script + "\n" +
+			"new_key " + name + "; new_hsm_key " + name + "-hsm\n" +
+			"for key in " + names + "; do decrypts $key; done\n" + stopTraffic)
+	}
+
+	h.upgradeShell(createOldKeys + ageAnEvent)
+	step("upgraded", upgradePackage+"old_events 1")
+	step("limited", "keyward admin trail retention --days 2 --in-backups 2GB --yes; await old_events 0")
+	h.upgradeShell(wantNoFailure)
+
+	step("rolled-back", upgradeGuide(t, "roll-back")+"\nold_events 0")
+	h.sh("keyward version", keywardtest.LastRelease)
+	h.sh(upgradeGuide(t, "back-up"))
+
+	step("again", upgradePackage)
+	h.sh("keyward admin trail retention --json | jq -e '.days == 2'")
+	h.upgradeShell("keyward admin trail deliver; keyward admin trail verify")
+}
+
 // TestRollbackToTheBackup follows the last resort, for data that the previous version cannot use.
 func TestRollbackToTheBackup(t *testing.T) {
 	h := newHostOfLastRelease(t, newNetwork(t), resolveToSelf)
