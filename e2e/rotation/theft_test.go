@@ -54,7 +54,7 @@ func residualRisks() map[string]string {
 	return rows
 }
 
-// tryAll compares the outcome of each try with the page.
+// tryAll compares the outcome of each try with revoked.
 func tryAll[Scene any](t *testing.T, scene Scene, tries []try[Scene], afterSteps bool) {
 	t.Helper()
 	for n, one := range tries {
@@ -80,7 +80,7 @@ func TestEachRowOfATheftIsTried(t *testing.T) {
 	listed := slices.AppendSeq(slices.Collect(maps.Keys(revoked)), maps.Keys(residualRisks()))
 	slices.Sort(listed)
 	if tried = slices.Compact(tried); !slices.Equal(tried, listed) {
-		t.Errorf("the tests try\n%s\n\nbut the page lists\n%s", strings.Join(tried, "\n"), strings.Join(listed, "\n"))
+		t.Errorf("the tests try\n%s\n\nbut revoked and the page list\n%s", strings.Join(tried, "\n"), strings.Join(listed, "\n"))
 	}
 }
 
