@@ -123,8 +123,8 @@ func (p *patient) failsWith(code string, caller aws.Config, in *kms.DecryptInput
 	}
 }
 
-// follow requires one finding, and runs the commands of its repair.
-func (p *patient) follow(finding string) (steps []diagnosis.Step) {
+// wantOnly requires one finding about clients, and returns the steps of its repair.
+func (p *patient) wantOnly(finding string) []diagnosis.Step {
 	p.t.Helper()
 	p.sh("keyward doctor --json >report.json || true")
 
@@ -134,18 +134,25 @@ func (p *patient) follow(finding string) (steps []diagnosis.Step) {
 	if c := report.Clients; c == nil || len(c.Findings) != 1 || c.Findings[0].Id != finding {
 		p.t.Fatalf("want only the finding %s:\n%s", finding, text)
 	}
+	return report.Clients.Repair
+}
+
+// follow requires one finding, and runs the commands of its repair.
+func (p *patient) follow(finding string) []diagnosis.Step {
+	p.t.Helper()
+	steps := p.wantOnly(finding)
 
 	commands := 0
-	for _, step := range report.Clients.Repair {
+	for _, step := range steps {
 		if step.Command != "" {
 			commands++
 			p.sh(step.Command)
 		}
 	}
 	if commands > 3 {
-		p.t.Errorf("the repair takes %d commands:\n%s", commands, text)
+		p.t.Errorf("the repair takes %d commands: %+v", commands, steps)
 	}
-	return report.Clients.Repair
+	return steps
 }
 
 func TestDoctorLeadsToStrandedKeys(t *testing.T) {
@@ -171,11 +178,14 @@ func TestDoctorLeadsToStrandedKeys(t *testing.T) {
 
 		// A later success with other key material must not hide the failure.
 		p.failsWith("InvalidCiphertextException", p.Config(), &kms.DecryptInput{CiphertextBlob: ofRotation})
+		apitest.CheckDecrypts(t, p.Installation, older)
+		p.wantOnly("calls-missing-material")
+
+		// The healthy destination of a ReEncrypt gets no finding.
 		in := &kms.ReEncryptInput{CiphertextBlob: ofRotation, DestinationKeyId: apitest.CreateKey(t, p.Installation)}
-		if _, err := p.KMS().ReEncrypt(t.Context(), in); err == nil { // its destination is healthy
+		if _, err := p.KMS().ReEncrypt(t.Context(), in); err == nil {
 			t.Fatal("ReEncrypt succeeds without the key material")
 		}
-		apitest.CheckDecrypts(t, p.Installation, older)
 		p.follow("calls-missing-material")
 		apitest.CheckDecrypts(t, p.Installation, ofRotation)
 
