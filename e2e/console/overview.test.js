@@ -5,7 +5,7 @@ import { after, before, describe, test } from 'node:test'
 import { callAll } from '../../internal/console/web/aws/pages.js'
 import { operation } from '../../internal/console/web/aws/operation.js'
 import { look } from './look.js'
-import { aws, callIn, callsOf, createKey, data, keyward, newContext, region, signedIn, start } from './setup.js'
+import { aws, callIn, callsOf, createKey, data, keyward, newContext, region, scripts, signedIn, start } from './setup.js'
 
 test('keys that the reader may not see, on a later page', async () => {
   const pages = [{ Keys: [1], Hidden: false, NextToken: 'a' }, { Keys: [], Hidden: true, NextToken: 'b' }, { Keys: [2], Hidden: false }]
@@ -34,6 +34,10 @@ async function totals(of) {
   return [1, 2].map(column => cells.reduce((sum, text, n) => sum + (n % 3 === column ? Number(text) : 0), 0))
 }
 
+/** exposureChanges returns the number of changes to the exposure that the page knows of. */
+const exposureChanges = () => page.evaluate(async scripts =>
+  (await import(scripts + 'changes.js')).state.message?.changes.exposure ?? 0, scripts)
+
 describe('overview', () => {
   before(async () => { page = await signedIn() })
   after(() => page.context().close())
@@ -44,16 +48,15 @@ describe('overview', () => {
     await aws('kms', 'EnableKeyRotation', { KeyId })
     await aws('kms', 'DisableKey', { KeyId: disabled })
     await assert.rejects(aws('kms', 'DisconnectCustomKeyStore', { CustomKeyStoreId: 'cks-1234567890abcdef0' }))
-    await callIn(page, 'iam', 'CreateUser', { UserName: 'carol' })
+    await Promise.all([ // the navigation follows this last change, which is not the overview's work
+      page.waitForRequest(request => request.headers()['x-amz-target'] === 'Keyward.GetCallerPermissions'),
+      callIn(page, 'iam', 'CreateUser', { UserName: 'carol' }),
+    ])
     const Plaintext = new Uint8Array(1)
     for (let n = 0; n < 3; n++) await aws('kms', 'Encrypt', { KeyId, Plaintext })
     await assert.rejects(aws('kms', 'Encrypt', { KeyId: disabled, Plaintext }))
 
-    // The server counts the new keys in the background, which would refresh the page.
-    const other = await signedIn('')
-    await section('Changes not backed up', other).getByText('2 keys').waitFor()
-    await other.context().close()
-
+    const before = await exposureChanges()
     const calls = callsOf(page)
     await page.goto(`${start}#/${region}/`)
     await section('Customer managed keys').getByRole('link', { name: '2 keys' }).waitFor()
@@ -64,7 +67,12 @@ describe('overview', () => {
     const subjects = { EnableKeyRotation: 'alias/payroll', DisableKey: 'Old invoices', CreateUser: 'carol', CreateKey: 'and 1 other', DisconnectCustomKeyStore: 'Failed' }
     for (const [name, subject] of Object.entries(subjects)) await change(name).getByText(subject).waitFor()
     await change('CreateUser').getByText('CreateUser by admin').waitFor()
-    assert.ok(calls.length < 10, String(calls))
+
+    // The server stores the exposure in the background. Each such change may reload the tiles once.
+    const made = [...calls]
+    const reloads = made.filter(call => call === 'Keyward.DescribeInstallation').length - 1
+    assert.ok(reloads <= await exposureChanges() - before, String(made))
+    assert.ok(made.length - reloads < 10, String(made))
 
     await page.setViewportSize({ width: 320, height: 900 })
     const [long, short] = await Promise.all(['DisconnectCustomKeyStore', 'DisableKey'].map(name => change(name).getByRole('link').boundingBox()))
@@ -72,7 +80,7 @@ describe('overview', () => {
     await look(page, 'overview-numbers')
 
     await section('Last installation backup').getByText('None yet').waitFor()
-    await section('Changes not backed up').getByText(/^\d+ keys$/).waitFor()
+    await section('Changes not backed up').getByText('2 keys', { exact: true }).waitFor()
     await callIn(page, 'keyward', 'BeginBackup', { FileId: 'A'.repeat(26) })
     await callIn(page, 'keyward', 'EndBackup', {})
     await section('Changes not backed up').getByText('None').waitFor()
