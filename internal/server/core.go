@@ -388,6 +388,7 @@ func (i *core) openHandler(context.Context) (err error) {
 		Behind:        i.trail.Behind,
 		Overloaded:    i.metrics.ObserveOverload,
 		Traffic:       &i.traffic,
+		Explain:       setFailureCause,
 	})
 	if err == nil {
 		i.metrics.AddEndings(i.operators.Doctor.AllEndings, loglimit.New(i.common.Log))

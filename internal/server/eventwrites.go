@@ -21,11 +21,16 @@ type eventWrites struct {
 
 // observeWrite implements events.RecorderOptions.Written.
 func (i *core) observeWrite(took time.Duration, err error) {
-	var answer interface{ SQLState() string }
-	ofDatabase := errors.As(err, &answer) && answer.SQLState() == "53100" // PostgreSQL's disk_full
-	i.writes.diskFull.Store(ofDatabase || errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT))
+	i.writes.diskFull.Store(isDiskFull(err))
 	i.writes.failed.Store(err != nil)
 	i.metrics.ObserveWrite(took, err)
+}
+
+// isDiskFull reports whether a write failed because this host's or PostgreSQL's disk is full.
+func isDiskFull(err error) bool {
+	var answer interface{ SQLState() string }
+	ofDatabase := errors.As(err, &answer) && answer.SQLState() == "53100" // PostgreSQL's disk_full
+	return ofDatabase || errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
 // storesEvents reports whether events can be stored. After a failure it tries with an event of its own, because load balancers send no calls

@@ -3,7 +3,7 @@ package server
 import "net/http"
 
 // ReadyCauseHeader identifies the cause of a failed health check, so that clients do not have to
-// parse the response body.
+// parse the response body. A call that fails because of a full disk has the header, too.
 const ReadyCauseHeader = "Keyward-Not-Ready"
 
 // Values of ReadyCauseHeader.
@@ -20,6 +20,14 @@ const (
 	waitingForDatabase = "this node is starting and is waiting for the database"
 	databaseEmpty      = "the database is empty, and this node is waiting for a restore"
 )
+
+// setFailureCause implements wire.Config.Explain. A later health check may not reveal a full disk:
+// another node may answer it, and a nearly full disk has room whenever a journal file is freed.
+func setFailureCause(header http.Header, failure error) {
+	if isDiskFull(failure) {
+		header.Set(ReadyCauseHeader, CauseDiskFull)
+	}
+}
 
 func setReadyCause(header http.Header, reason string) {
 	switch reason {

@@ -17,6 +17,7 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	"github.com/aws/smithy-go"
+	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"keyward/internal/api/wire/awsjson"
 )
@@ -48,12 +49,12 @@ func New(c aws.Config) *Client {
 // Call performs an operation, such as "ListAccounts", with an input and into an output of package operator. out is nil for
 // operations without output. A refusal is a smithy.APIError, as from an SDK client.
 func (c *Client) Call(ctx context.Context, operation string, in, out any) error {
-	text, status, err := c.send(ctx, operation, in)
+	text, response, err := c.send(ctx, operation, in)
 	if err != nil {
 		return fmt.Errorf("%s: %w", operation, err)
 	}
-	if status != http.StatusOK {
-		return fmt.Errorf("%s: %w", operation, refusal(status, text))
+	if response.StatusCode != http.StatusOK {
+		return fmt.Errorf("%s: %w", operation, responseError{refusal(response.StatusCode, text), response})
 	}
 	if out == nil {
 		return nil
@@ -64,31 +65,31 @@ func (c *Client) Call(ctx context.Context, operation string, in, out any) error 
 	return nil
 }
 
-func (c *Client) send(ctx context.Context, operation string, in any) (text []byte, status int, err error) {
+func (c *Client) send(ctx context.Context, operation string, in any) (text []byte, _ *http.Response, err error) {
 	body, err := awsjson.Encode(in)
 	if err != nil {
-		return nil, 0, err
+		return nil, nil, err
 	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, aws.ToString(c.config.BaseEndpoint), bytes.NewReader(body))
 	if err != nil {
-		return nil, 0, err
+		return nil, nil, err
 	}
 	request.Header.Set("Content-Type", "application/x-amz-json-1.1")
 	request.Header.Set("X-Amz-Target", Target+"."+operation)
 	request.Header.Set("User-Agent", "keyward")
 	if err := c.sign(request, body); err != nil {
-		return nil, 0, err
+		return nil, nil, err
 	}
 	response, err := c.http.Do(request)
 	if err != nil {
-		return nil, 0, err
+		return nil, nil, err
 	}
 	defer func() { err = errors.Join(err, response.Body.Close()) }()
 	text, err = io.ReadAll(io.LimitReader(response.Body, maxReply+1))
 	if err == nil && len(text) > maxReply {
 		err = fmt.Errorf("the response is longer than %d bytes", maxReply)
 	}
-	return text, response.StatusCode, err
+	return text, response, err
 }
 
 func (c *Client) sign(request *http.Request, body []byte) error {
@@ -101,6 +102,19 @@ func (c *Client) sign(request *http.Request, body []byte) error {
 	}
 	hash := sha256.Sum256(body)
 	return v4.NewSigner().SignHTTP(request.Context(), credentials, request, hex.EncodeToString(hash[:]), SigningName, c.config.Region, time.Now())
+}
+
+// responseError gives access to the response of a failed call, like the errors of SDK clients.
+type responseError struct {
+	error
+	response *http.Response
+}
+
+func (e responseError) Unwrap() error { return e.error }
+
+// HTTPResponse returns the response. Its body is closed.
+func (e responseError) HTTPResponse() *smithyhttp.Response {
+	return &smithyhttp.Response{Response: e.response}
 }
 
 // refusal is the exception that an answer holds.

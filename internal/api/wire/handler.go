@@ -42,7 +42,7 @@ type Authenticator interface {
 	Authenticate(ctx context.Context, r *sigv4.Request, service string) (*policy.Principal, arn.Scope, error)
 }
 
-// Config configures a Handler. Every field but Dev, Observe, Finished, Caches, Reasons, Door, Behind, Overloaded and Traffic is required.
+// Config configures a Handler. The fields up to Region are required.
 type Config struct {
 	Services      []operation.Service
 	Authenticator Authenticator
@@ -69,6 +69,8 @@ type Config struct {
 	Overloaded func(operation.Overload)
 	// Traffic counts the calls of authenticated callers.
 	Traffic *traffic.Counter
+	// Explain may add headers to the response to a failed call. Strangers can read them.
+	Explain func(header http.Header, failure error)
 }
 
 // Handler serves the AWS APIs. It is an http.Handler for the path "/".
@@ -148,9 +150,8 @@ type exchange struct {
 	queued time.Duration // the wait for admission
 	shed   bool          // the call was throttled because of overload
 
-	// For web only.
-	response *operation.Response
-	failure  error
+	failure  error               // why the call failed, unless it was shed
+	response *operation.Response // for web only
 }
 
 // ServeHTTP implements http.Handler.
@@ -168,6 +169,9 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	if !x.authenticated() || x.flood {
 		h.refusals.delay(w, r)
+	}
+	if x.failure != nil && h.config.Explain != nil {
+		h.config.Explain(w.Header(), x.failure)
 	}
 	send(w, &x, status, body)
 	if *out = x.answer; r.ProtoMajor == 1 { // an HTTP/2 stream that was cut off may still be sending

@@ -10,6 +10,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/smithy-go"
+	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"keyward/internal/api/operatorclient"
 	"keyward/internal/base/delay"
@@ -114,9 +115,7 @@ func requireDatabase(ctx context.Context, account aws.Config) (diagnosis.Report,
 // checkDisk reports whether a full disk has failed a call. It makes no further call, because none could be recorded. It learns the callers
 // only if the user may read the data directory.
 func checkDisk(ctx context.Context, account aws.Config, failure error) (diagnosis.Check, bool) {
-	refused, ok := errors.AsType[smithy.APIError](failure)
-	isInternal := ok && strings.Contains(refused.ErrorCode(), "Internal") && account.BaseEndpoint != nil
-	if !isInternal || target.NotReadyCause(ctx, *account.BaseEndpoint, target.ReadyPath) != server.CauseDiskFull {
+	if account.BaseEndpoint == nil || internalCause(ctx, *account.BaseEndpoint, failure) != server.CauseDiskFull {
 		return diagnosis.Check{}, false
 	}
 	p := diagnosis.Process{
@@ -133,4 +132,22 @@ func checkDisk(ctx context.Context, account aws.Config, failure error) (diagnosi
 		}
 	}
 	return diagnosis.FullDisk(p), true
+}
+
+// internalCause returns the server.ReadyCauseHeader that explains an internal error, or "".
+func internalCause(ctx context.Context, endpoint string, failure error) string {
+	refused, ok := errors.AsType[smithy.APIError](failure)
+	if !ok || !strings.Contains(refused.ErrorCode(), "Internal") {
+		return ""
+	}
+
+	var answered interface{ HTTPResponse() *smithyhttp.Response }
+	if errors.As(failure, &answered) {
+		if cause := answered.HTTPResponse().Header.Get(server.ReadyCauseHeader); cause != "" {
+			return cause
+		}
+	}
+
+	// Releases up to 0.10.0 send the header only in health checks.
+	return target.NotReadyCause(ctx, endpoint, target.ReadyPath)
 }
