@@ -69,7 +69,8 @@ type Config struct {
 	Overloaded func(operation.Overload)
 	// Traffic counts the calls of authenticated callers.
 	Traffic *traffic.Counter
-	// Explain may add headers to the response to a failed call. Strangers can read them.
+	// Explain may add headers to the response to a failed call.
+	// Unauthenticated clients can read them.
 	Explain func(header http.Header, failure error)
 }
 
