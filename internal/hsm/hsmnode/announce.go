@@ -10,6 +10,7 @@ import (
 // message, or after CommitTimeout. Changes would have to wait for it, or an idle HSM would send a hundred messages per second.
 type announcer struct {
 	*raft.NetworkTransport
+	inbox chan raft.RPC // from group.serveInbox to Raft
 
 	mu        sync.Mutex // guards followers
 	followers map[*follower]struct{}
@@ -18,8 +19,14 @@ type announcer struct {
 }
 
 func newAnnouncer(t *raft.NetworkTransport) *announcer {
-	return &announcer{NetworkTransport: t, followers: make(map[*follower]struct{})}
+	return &announcer{NetworkTransport: t, inbox: make(chan raft.RPC), followers: make(map[*follower]struct{})}
 }
+
+// Consumer implements raft.Transport.
+func (a *announcer) Consumer() <-chan raft.RPC { return a.inbox }
+
+// received returns the requests of other HSMs, except heartbeats.
+func (a *announcer) received() <-chan raft.RPC { return a.NetworkTransport.Consumer() }
 
 // EncodePeer implements raft.Transport. Messages, votes and snapshots contain the peer's real
 // address; the embedded transport would substitute the result of stream.ServerAddr.

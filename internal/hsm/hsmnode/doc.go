@@ -7,6 +7,7 @@
 //   - device.go, seal.go: the HSM's own state, and the keys that seal everything;
 //   - certificate.go, trust.go: certificates of the ports, and verification of clients; peerkey.go: the key that no copy of an HSM has;
 //   - group.go, state.go, stream.go: Raft, its state machine and its transport; compact.go: snapshots by size;
+//   - inbox.go: guards against stalled followers; warnings.go: Raft's log messages;
 //   - purge.go: removal of deleted keys from the log and the snapshots;
 //   - boundlog.go, segments.go: the replication log on disk; announce.go: prompt notice of commits to followers;
 //   - propose.go: replicated changes; expiry.go: their deadlines; signal.go: waiting for a change;

@@ -6,7 +6,6 @@ import (
 	"crypto/ecdsa"
 	"errors"
 	"fmt"
-	"log/slog"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -165,6 +164,7 @@ func (g *group) start(d *device, logger hclog.Logger) error {
 		}
 	}
 	g.observe()
+	g.work.Go(g.serveInbox)
 	g.work.Go(g.maintain)
 	g.work.Go(g.compact)
 	g.work.Go(g.keepPurging)
@@ -382,17 +382,4 @@ func (g *group) close() error {
 	g.work.Wait()
 	g.transport.CloseStreams()
 	return errors.Join(err, g.transport.Close(), g.storage.close())
-}
-
-// raftLogger returns a logger for warnings of the Raft libraries. They contain incarnations and addresses, but no data.
-func raftLogger(log *slog.Logger) hclog.Logger {
-	return hclog.New(&hclog.LoggerOptions{Level: hclog.Warn, Output: lines{log}, DisableTime: true})
-}
-
-type lines struct{ log *slog.Logger }
-
-// Write writes one message of hclog.
-func (l lines) Write(p []byte) (int, error) {
-	l.log.Debug("replication", "message", string(bytes.TrimSpace(p)))
-	return len(p), nil
 }
