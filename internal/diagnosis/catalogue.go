@@ -83,6 +83,9 @@ var Catalogue = []Kind{
 	{"machines-fail", SeverityBroken, LinkHsms, guideFailing, "early-warnings.md", machinesFail, []string{
 		"insufficient-hsms", "no-active-hsm", "network-errors", "internal-error", "reconnect", "keys-fail", "hsm-degraded", "one-hsm", "one-zone",
 	}},
+	{stalledLoginID, SeverityBroken, LinkHsms, guideFailing, "early-warnings.md", hsmBlocksLogin, []string{
+		"internal-error", "reconnect", "keys-fail", "one-hsm", "one-zone",
+	}},
 	{"no-machine", SeverityBroken, LinkHsms, guideFailing, "early-warnings.md", noMachine, []string{"insufficient-hsms", "no-active-hsm", "reconnect", "hsm-degraded", "keys-fail"}},
 	{"insufficient-hsms", SeverityBroken, LinkHsms, guideConnection, "insufficient-hsms.md", insufficientHsms, []string{"reconnect", "hsm-degraded"}},
 	{"no-active-hsm", SeverityBroken, LinkHsms, guideFailing, "no-active-hsm.md", noActiveHsm, []string{"hsm-degraded", "keys-fail"}},
@@ -119,6 +122,7 @@ var Catalogue = []Kind{
 	{"subnet-nearly-full", SeverityAtRisk, LinkNetwork, guideRequirements, "early-warnings.md", subnetNearlyFull, nil},
 	{"machine-away", SeverityAtRisk, LinkHsms, guideAvailability, "early-warnings.md", machineAway, []string{"one-hsm", "one-zone"}},
 	{"wrong-zone", SeverityAtRisk, LinkHsms, guideAvailability, "early-warnings.md", wrongZone, []string{"hsm-degraded", "one-hsm", "one-zone"}},
+	{CodeStalledHsm, SeverityAtRisk, LinkHsms, guideAvailability, "early-warnings.md", hsmStalled, []string{"one-hsm", "one-zone"}},
 	{"hsm-degraded", SeverityAtRisk, LinkHsms, guideAvailability, "early-warnings.md", hsmDegraded, []string{"one-hsm", "one-zone"}},
 	{CodeUnresponsiveHsm, SeverityAtRisk, LinkHsms, guideAvailability, "early-warnings.md", hsmUnresponsive, nil},
 	{"one-hsm", SeverityAtRisk, LinkHsms, guideAvailability, "early-warnings.md", oneHsm, nil},

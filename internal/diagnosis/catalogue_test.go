@@ -88,6 +88,11 @@ var signs = map[string]func(*testing.T, *diagnosis.Facts){
 		machinesBlocked(1)(t, f)
 		failedUse("KMSInvalidStateException", "…")(t, f)
 	},
+	"hsm-stalled": stallHsm,
+	"hsm-blocks-login": func(t *testing.T, f *diagnosis.Facts) {
+		stallHsm(t, f)
+		failedUse("KMSInvalidStateException", "…")(t, f)
+	},
 	"shared-machine": onMachines(oneAddress),
 	"wrong-zone":     onMachines(otherZone),
 	"old-backup": func(_ *testing.T, f *diagnosis.Facts) {

@@ -111,7 +111,7 @@ func hsmDegraded(c *chain) []found {
 	var all []found
 	degraded := c.hsms(hsmtypes.HsmStateDegraded)
 	for _, h := range degraded {
-		if c.lacksMachine(h) || c.obstructed(h) {
+		if c.lacksMachine(h) || c.obstructed(h) || isStalled(h) {
 			continue
 		}
 		all = append(all, found{

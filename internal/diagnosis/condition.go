@@ -44,7 +44,7 @@ func (s Store) Condition() Condition {
 	works := c.Use.Known() && c.Use.Value == nil
 	condition.InService = works || c.inService() && len(condition.LoginFaults) == 0
 	condition.Obstacles = c.sentences(clusterDeleted, subnetNotFound, insufficientAddresses, withoutHsm,
-		networkCut, networkACL, missingRule)
+		networkCut, networkACL, missingRule, (*chain).stalledHsms)
 	condition.Doubts = c.sentences(otherClient, (*chain).obstacles)
 	condition.FailedChecks = c.failedChecks()
 	return condition

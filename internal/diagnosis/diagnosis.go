@@ -111,7 +111,7 @@ func (f found) explains(other found) bool {
 	}
 	if other.kind.ID == CodeUnresponsiveHsm {
 		return f.kind.Link == LinkHsms && f.kind.Severity == SeverityBroken ||
-			slices.Contains([]string{"machine-fault", "machine-away", "hsm-degraded"}, f.kind.ID)
+			slices.Contains([]string{"machine-fault", "machine-away", "hsm-degraded", CodeStalledHsm}, f.kind.ID)
 	}
 	if other.kind.ID == keyFailsID && f.kind.Link != LinkKey && f.kind.Link != LinkKeys {
 		return f.kind.Severity == SeverityBroken || slices.Contains(f.kind.explains, "keys-fail")

@@ -12,6 +12,7 @@ const (
 
 	ManualTooFewHSMs  = troubleshooting + "hsms.md#the-cluster-has-too-few-hsms"
 	ManualDegradedHSM = troubleshooting + "hsms.md#an-hsm-is-degraded"
+	ManualStalledHSM  = troubleshooting + "hsms.md#an-hsm-has-stalled"
 	ManualSessions    = troubleshooting + "hsms.md#all-hsm-sessions-are-in-use"
 
 	ManualSecurityGroup = troubleshooting + "network.md#a-security-group-rule-is-missing"
@@ -76,6 +77,8 @@ var manualSections = map[string]string{
 	"one-zone":           ManualTooFewHSMs,
 	"hsm-degraded":       ManualDegradedHSM,
 	"hsm-unresponsive":   ManualDegradedHSM,
+	CodeStalledHsm:       ManualStalledHSM,
+	stalledLoginID:       ManualStalledHSM,
 	"sessions-exhausted": ManualSessions,
 	"shared-machine":     troubleshooting + "hsms.md#hsms-share-a-host",
 	"machines-fail":      "docs/high-availability/hsm-hosts.md#when-an-hsm-cannot-start-or-join",

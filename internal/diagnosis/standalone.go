@@ -48,6 +48,9 @@ const applicationKeysFail = "Applications that use PKCS #11 or CloudHSM CLI cann
 	"unless they have disabled the key availability check."
 
 func (c *chain) checkHsms() []Check {
+	if stalled := c.checkStalled(); len(stalled) > 0 {
+		return stalled
+	}
 	if degraded := c.checkDegraded(); len(degraded) > 0 {
 		return degraded
 	}

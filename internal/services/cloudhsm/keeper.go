@@ -105,7 +105,8 @@ type keeper struct {
 	log    *slog.Logger
 	signal chan struct{} // capacity 1; wakes loop
 
-	rebuildChecked bool // rebuildIfPending has succeeded
+	rebuildChecked bool           // rebuildIfPending has succeeded
+	lags           map[string]lag // at the last look
 
 	stepMu sync.Mutex // guards busy
 	busy   map[string]*attempt
@@ -164,8 +165,11 @@ func (k *keeper) runPlan(ctx context.Context) (tick time.Duration, err error) {
 			k.rebuildChecked = true
 			continue
 		}
+		seen := k.observe(c, busy)
+		k.lags = seen.findLags(k.lags)
+		seen.lags = k.lags
 		decided := false
-		for _, step := range plan(k.observe(c, busy)) {
+		for _, step := range plan(seen) {
 			if making := step.action == actMake || step.action == actRestore; making && k.fleet.Admit(c.hsm(step.hsm).Zone) != nil {
 				continue // the machine that it needs will wake this keeper
 			}

@@ -48,7 +48,7 @@ func (s situation) excludeOne(next *Cluster) string {
 
 func (s situation) fence(next *Cluster, h *Hsm, message string) {
 	s.exclude(next, h)
-	if h.State == types.HsmStateActive {
+	if h.State == types.HsmStateActive || h.StateMessage == MessageStalled {
 		_ = h.enter(types.HsmStateDegraded, message) // always a valid transition
 	}
 }

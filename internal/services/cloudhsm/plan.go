@@ -17,6 +17,7 @@ type situation struct {
 	folder   map[string]bool   // by HSM id: whether its directory exists
 	unplaced map[string]bool   // by HSM id: no machine of its zone could run it; set only while the cluster has no member
 	busy     map[string]bool   // lanes in which a step is running or waits for its retry
+	lags     map[string]lag    // by HSM id; only a keeper knows them
 	now      time.Time         // real time
 	watching time.Time         // Fleet.Watching
 	clock    time.Time         // the service's clock
@@ -213,7 +214,7 @@ func (s situation) detectJoined(next *Cluster) string {
 	for i := range next.Hsms {
 		h := &next.Hsms[i]
 		if h.State == types.HsmStateDeleteInProgress || (h.InStep && h.State == types.HsmStateActive) ||
-			s.needsCertificates(h) || !s.joined(h) {
+			s.needsCertificates(h) || !s.joined(h) || s.stalled(h) {
 			continue
 		}
 		h.InStep = true
@@ -264,6 +265,8 @@ func (s situation) failureMessage(h *Hsm) string {
 			return messageLoss
 		}
 		return messageSilent
+	case s.stalled(h):
+		return MessageStalled
 	default:
 		return ""
 	}
