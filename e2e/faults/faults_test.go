@@ -100,6 +100,7 @@ func (r *run) createActors() {
 		{"guesser", func(r *run) actor { return newGuesser(r) }},
 		{"crypto-user", func(r *run) actor { return newHSMKeys(r) }},
 		{"signer", func(r *run) actor { return newSigner(r) }},
+		{"restorer", func(r *run) actor { r.restorer = newRestorer(r); return r.restorer }},
 	} {
 		if !leftOut(post.name) {
 			r.actors = append(r.actors, post.fill(r))

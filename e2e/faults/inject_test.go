@@ -55,7 +55,7 @@ func (r *run) inject(ctx context.Context, s step) {
 	switch s.kind {
 	case killHSM:
 		r.signal(s, func(p *os.Process) error { return p.Signal(syscall.SIGKILL) })
-	case hang:
+	case hang, pause:
 		r.signal(s, func(p *os.Process) error { return r.hang(p, s.length) })
 	case add:
 		r.add(ctx)
@@ -65,6 +65,10 @@ func (r *run) inject(ctx context.Context, s step) {
 		created := r.add(ctx)
 		<-time.After(s.length) // the new HSM may be in any state by then
 		r.remove(ctx, s.hsm, created)
+	case restoreKey:
+		if r.restorer != nil {
+			r.restorer.deleteAndRestore(ctx)
+		}
 	case toggleStore:
 		r.toggleStore(ctx)
 	case killAPI:

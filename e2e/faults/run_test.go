@@ -48,6 +48,7 @@ type run struct {
 	dial func(ctx context.Context, network, address string) (net.Conn, error)
 
 	actors     []actor
+	restorer   *restorer    // one of the actors, or nil
 	load       sync.RWMutex // actors hold it for reading during a call; holding it for writing pauses the load
 	operations atomic.Int64
 	tokens     atomic.Int64 // spent by the signer
@@ -198,6 +199,7 @@ func (h *history) last(subject string, n int) string {
 
 // start starts a run on a new installation.
 func start(t *testing.T, seed uint64) *run {
+	keywardtest.Binary(t) // the build must not use up the time for faults
 	r := newRun(t, seed)
 	r.installation = keywardtest.Prepare(t, keywardtest.Options{
 		Data: filepath.Join(r.folder, "data"), Log: filepath.Join(r.folder, "up.log"),

@@ -18,9 +18,11 @@ type kind string
 const (
 	killHSM     kind = "kill-hsm"
 	hang        kind = "hang-hsm"    // SIGSTOP, and SIGCONT after a while
+	pause       kind = "pause-hsm"   // a hang that outlasts the leader's requests, but ends before fencing
 	add         kind = "create-hsm"  // unless there are maxHSMs
 	remove      kind = "delete-hsm"  // unless the key store needs all HSMs
 	replace     kind = "replace-hsm" // create an HSM, and delete an older one after a while
+	restoreKey  kind = "restore-key" // delete a key in the HSMs, and restore it from a backup
 	toggleStore kind = "toggle-key-store"
 	killAPI     kind = "kill-api"
 	killAll     kind = "kill-all"
@@ -37,6 +39,7 @@ const (
 	quiet    moment = iota // the cluster does not change
 	changing               // HSMs join or leave the cluster
 	joined                 // an HSM has just become ACTIVE
+	restored               // a key was just restored, so the HSMs empty their logs
 	moments                // the number of moments
 )
 
@@ -45,17 +48,19 @@ var weights = []struct {
 	kind kind
 	at   [moments]int
 }{
-	{killHSM, [...]int{8, 12, 8}},
-	{hang, [...]int{20, 20, 8}},
-	{add, [...]int{14, 4, 2}},
-	{remove, [...]int{4, 14, 10}},
-	{replace, [...]int{32, 16, 6}},
-	{killAPI, [...]int{4, 5, 3}},
-	{killAll, [...]int{5, 10, 6}},
-	{restart, [...]int{3, 2, 2}},
-	{toggleStore, [...]int{5, 4, 2}},
-	{loseOthers, [...]int{5, 12, 52}},
-	{damage, [...]int{5, 1, 1}},
+	{killHSM, [...]int{8, 12, 8, 10}},
+	{hang, [...]int{20, 20, 8, 5}},
+	{pause, [...]int{4, 4, 8, 50}},
+	{add, [...]int{14, 4, 2, 10}},
+	{remove, [...]int{4, 14, 10, 0}},
+	{replace, [...]int{32, 16, 6, 0}},
+	{restoreKey, [...]int{20, 2, 8, 0}},
+	{killAPI, [...]int{4, 5, 3, 0}},
+	{killAll, [...]int{5, 10, 6, 10}},
+	{restart, [...]int{3, 2, 2, 15}},
+	{toggleStore, [...]int{5, 4, 2, 0}},
+	{loseOthers, [...]int{5, 12, 52, 0}},
+	{damage, [...]int{5, 1, 1, 0}},
 }
 
 // step is one fault of the schedule.
@@ -113,6 +118,8 @@ func (s *schedule) round() round {
 		switch next.kind = s.kind(now); next.kind {
 		case hang:
 			next.length = s.between(200*time.Millisecond, 10*time.Second)
+		case pause:
+			next.length = s.between(requestTime, fenceTime)
 		case replace:
 			next.length = s.between(time.Millisecond, 3*time.Second)
 		case killAll:
@@ -123,18 +130,21 @@ func (s *schedule) round() round {
 		steps = append(steps, next)
 		if now = quiet; next.changes() {
 			now = changing
+		} else if next.kind == restoreKey {
+			now = restored
 		}
 	}
 	return round{steps, minHSMs + max(0, s.random.IntN(4)-1)} // minHSMs in half of the rounds
 }
 
 // continues is the probability, in tenths, that the round has another fault.
-var continues = [moments]int{quiet: 4, changing: 8}
+var continues = [moments]int{quiet: 4, changing: 8, restored: 10}
 
 const (
-	maxSteps  = 5               // maximum number of faults in a round
-	fenceTime = 3 * time.Second // time until a cluster excludes an HSM that hangs
-	joinTime  = time.Second     // minimum time that a new HSM needs to become ACTIVE
+	maxSteps    = 5               // maximum number of faults in a round
+	requestTime = 2 * time.Second // time until a leader repeats a request
+	fenceTime   = 3 * time.Second // time until a cluster excludes an HSM that hangs
+	joinTime    = time.Second     // minimum time that a new HSM needs to become ACTIVE
 )
 
 // activates reports whether an HSM should become ACTIVE after the step.
