@@ -2,6 +2,13 @@ module keyward
 
 go 1.26.8
 
+// `go test ./...` must not search these, which may be unreadable or contain other projects' code.
+ignore (
+	./dist
+	./keyward-data
+	node_modules
+)
+
 // raft-wal needs one function of etcd 3.3. See docs/development/dependencies.md.
 replace github.com/coreos/etcd => ./third_party/etcd
 
@@ -32,6 +39,7 @@ require (
 	github.com/dustin/go-humanize v1.1.0
 	github.com/ebitengine/purego v0.11.3
 	github.com/fxamacker/cbor/v2 v2.9.6
+	github.com/git-pkgs/gitignore v1.4.0
 	github.com/go-jose/go-jose/v4 v4.1.9
 	github.com/go-json-experiment/json v0.0.0-20260820222146-c27c302e5fc3
 	github.com/google/go-cmp v0.7.0

@@ -2,12 +2,13 @@ package command
 
 import (
 	"io/fs"
-	"os"
 	"path"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	"keyward/internal/keywardtest/checkout"
 )
 
 // mayUseFormerNames lists the files that define the aliases, or that run earlier releases.
@@ -19,7 +20,7 @@ var mayUseFormerNames = []string{
 // The help does not list former names, so readers could not look them up.
 func TestOnlyCurrentNamesAreShown(t *testing.T) {
 	former := formerNames()
-	repository := os.DirFS("../..")
+	repository := checkout.Sources("../..")
 
 	check := func(file string, entry fs.DirEntry, err error) error {
 		exempt := slices.ContainsFunc(mayUseFormerNames, func(p string) bool { return strings.HasPrefix(file, p) })

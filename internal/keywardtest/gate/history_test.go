@@ -4,13 +4,13 @@ import (
 	"bytes"
 	"io/fs"
 	"maps"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"keyward/internal/keywardtest/checkout"
 	"keyward/internal/keywardtest/must"
 )
 
@@ -123,7 +123,7 @@ func TestResultsThatAreRecorded(t *testing.T) {
 // TestTestFilesArePrivate looks for code that names the test files of another package. A change
 // to such a file would not invalidate the results of the tests that read it.
 func TestTestFilesArePrivate(t *testing.T) {
-	repository := os.DirFS("../../..")
+	repository := checkout.Sources("../../..")
 	table := &table{packages: must.Value(findTests(repository))(t)}
 	foreign := regexp.MustCompile(`(\.\.|\b(conformance|e2e|internal|tools))/[\w./-]*(testdata|_test\.go)`)
 

@@ -8,6 +8,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+
+	"keyward/internal/keywardtest/checkout"
 )
 
 const usage = `usage:
@@ -40,7 +42,7 @@ func execute(args []string) error {
 	case command == "report":
 		return reportQuickTests(os.Stdout, os.Stdin)
 	}
-	t, err := readTable(os.DirFS("."))
+	t, err := readTable(checkout.Sources("."))
 	if err != nil {
 		return err
 	}

@@ -2,17 +2,17 @@ package main
 
 import (
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 	"testing/fstest"
 
+	"keyward/internal/keywardtest/checkout"
 	"keyward/internal/keywardtest/must"
 )
 
 // TestMutationsApply reads the repository's own mutations.
 func TestMutationsApply(t *testing.T) {
-	repository := os.DirFS("../../..")
+	repository := checkout.Sources("../../..")
 	table := &table{repository: repository, packages: must.Value(findTests(repository))(t)}
 
 	for _, m := range must.Value(readMutations(repository))(t) {

@@ -35,7 +35,7 @@ var (
 )
 
 // The examples are separate projects, which TestExamples in e2e/seeds runs.
-var withoutTests = []string{".git", "dist", "examples", "node_modules", "testdata", "third_party"}
+var withoutTests = []string{"examples", "testdata", "third_party"}
 
 // findTests returns the tests of a repository by directory.
 func findTests(repository fs.FS) (map[string][]testFunc, error) {

@@ -3,15 +3,16 @@ package main
 import (
 	"fmt"
 	"maps"
-	"os"
 	"strings"
 	"testing"
 	"testing/fstest"
+
+	"keyward/internal/keywardtest/checkout"
 )
 
 // TestEveryLongTestIsInASuite reads the repository's own table.
 func TestEveryLongTestIsInASuite(t *testing.T) {
-	if _, err := readTable(os.DirFS("../../..")); err != nil {
+	if _, err := readTable(checkout.Sources("../../..")); err != nil {
 		t.Error(err)
 	}
 }

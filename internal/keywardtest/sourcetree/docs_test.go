@@ -250,12 +250,10 @@ func checkCitations(t *testing.T, at token.Position, comment string, pages map[s
 
 func walk(t *testing.T, extension string, visit func(path string)) {
 	t.Helper()
-	err := filepath.WalkDir(".", func(path string, entry fs.DirEntry, err error) error {
+	err := fs.WalkDir(sources, ".", func(path string, entry fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
-		case entry.IsDir() && (entry.Name() == "node_modules" || entry.Name() == ".git" || path == "dist"):
-			return filepath.SkipDir
 		case filepath.Ext(path) == extension:
 			visit(path)
 		}

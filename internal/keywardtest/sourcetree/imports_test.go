@@ -1,6 +1,7 @@
 package sourcetree
 
 import (
+	"io/fs"
 	"os"
 	"os/exec"
 	"slices"
@@ -97,7 +98,7 @@ func TestDrawing(t *testing.T) {
 			place[strings.Fields(drawn)[0]] = n
 		}
 	}
-	entries, err := os.ReadDir("internal")
+	entries, err := fs.ReadDir(sources, "internal")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,16 +3,23 @@
 package sourcetree
 
 import (
+	"io/fs"
 	"log"
 	"os"
 	"testing"
+
+	"keyward/internal/keywardtest/checkout"
 )
+
+// sources are the files that the tests examine.
+var sources fs.FS
 
 // TestMain makes all paths relative to the root of the repository.
 func TestMain(m *testing.M) {
 	if err := os.Chdir("../../.."); err != nil {
 		log.Fatal(err)
 	}
+	sources = checkout.Sources(".")
 
 	os.Exit(m.Run())
 }

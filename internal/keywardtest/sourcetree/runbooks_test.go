@@ -1,8 +1,8 @@
 package sourcetree
 
 import (
+	"io/fs"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -108,7 +108,7 @@ func TestReleasedLinksStillWork(t *testing.T) {
 
 // Repairs must work without the source tree, and must not send the reader to destructive commands.
 func TestRepairsDoNotDependOnDrills(t *testing.T) {
-	for _, path := range must.Value(filepath.Glob("docs/troubleshooting/*.md"))(t) {
+	for _, path := range must.Value(fs.Glob(sources, "docs/troubleshooting/*.md"))(t) {
 		text := string(must.Value(os.ReadFile(path))(t))
 		for _, name := range []string{"prelude.sh", "failure-scenarios.md"} {
 			if strings.Contains(text, name) {

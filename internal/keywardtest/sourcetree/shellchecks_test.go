@@ -4,6 +4,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -46,7 +47,7 @@ func TestScriptChecksCanFail(t *testing.T) {
 	walk(t, ".txt", func(path string) { check(path, weakChecksInArchive) })
 	walk(t, ".md", func(path string) { check(path, weakChecksInPage) })
 
-	for _, path := range must.Get(filepath.Glob(".ci/*")) {
+	for _, path := range must.Get(fs.Glob(sources, ".ci/*")) {
 		if filepath.Ext(path) == "" && !must.Get(os.Stat(path)).IsDir() {
 			check(path, weakChecksInScript)
 		}
