@@ -256,12 +256,6 @@ func TestIncompleteSurveyIsUnknown(t *testing.T) {
 		p.survey(prelude, 4)
 		p.sh(prelude + "; keyward doctor")
 	}
-
-	old := keywardtest.Start(t, keywardtest.Options{
-		Args:   []string{"--empty"},
-		Binary: keywardtest.BinaryOfCommit(t, keywardtest.LastRelease),
-	})
-	old.Shell(p.dir, fmt.Sprintf("%[1]q doctor; fails 4 %[1]q doctor --all", p.Binary), "")
 }
 
 // Without --fix, the operator can test only the keys that a team has shared.

@@ -174,7 +174,7 @@ old_events() {
 }
 `
 
-// TestRollbackAfterRetention returns to a release that knows no retention, after events have expired.
+// TestRollbackAfterRetention returns to the last release after events have expired.
 func TestRollbackAfterRetention(t *testing.T) {
 	h := newHostOfLastRelease(t, newNetwork(t), resolveToSelf)
 	h.sh(scriptedSetup)

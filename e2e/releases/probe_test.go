@@ -40,23 +40,21 @@ func (s surface) set(exists bool, line string) {
 	}
 }
 
-// releasedFlags returns the commands of all releases, with their flags.
+// releasedFlags returns the commands of the last release, with their flags.
 func (s surface) releasedFlags() map[string][]string {
 	released := map[string][]string{}
 
-	for _, file := range s.savedFiles() {
-		for _, m := range matches(`^(?:command|flag) ([\w -]+)(?:: (\S+))?$`, s.read(file)) {
-			command, flag := m[1], m[2]
-			if strings.HasPrefix(command, "cloudhsm-cli") {
-				continue
-			}
-
-			flags := released[command]
-			if flag != "" && !slices.Contains(flags, flag) {
-				flags = append(flags, flag)
-			}
-			released[command] = flags
+	for _, m := range matches(`^(?:command|flag) ([\w -]+)(?:: (\S+))?$`, s.read(releasedSurface)) {
+		command, flag := m[1], m[2]
+		if strings.HasPrefix(command, "cloudhsm-cli") {
+			continue
 		}
+
+		flags := released[command]
+		if flag != "" && !slices.Contains(flags, flag) {
+			flags = append(flags, flag)
+		}
+		released[command] = flags
 	}
 
 	return released

@@ -26,7 +26,7 @@ import (
 	"keyward/internal/keywardtest"
 )
 
-// TestSurface checks that everything that programs could rely on in a released version still exists. The files testdata/surface-*.txt have
+// TestSurface checks that everything that programs could rely on in the last release still exists. The file testdata/surface-COMMIT.txt has
 // a line for each command, flag, exit status, file, environment variable, route, metric, operation, and field of JSON output or of seed
 // files. With -save, the test writes the file of the current version.
 //
@@ -49,22 +49,26 @@ func TestSurface(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, file := range s.savedFiles() {
-		released := strings.Split(strings.TrimSpace(s.read(file)), "\n")
-		for _, line := range released {
-			if !s.lines[line] && !strings.HasPrefix(line, "needs ") { // a required flag may become optional
-				t.Errorf("%s: gone: %s", file, line)
-			}
+	released := strings.Split(strings.TrimSpace(s.read(releasedSurface)), "\n")
+	for _, line := range released {
+		isRemoved := slices.Contains(removedOnPurpose, line)
+		if s.lines[line] == isRemoved && !strings.HasPrefix(line, "needs ") { // a required flag may become optional
+			t.Errorf("%s: exists: %t, in removedOnPurpose: %t", line, s.lines[line], isRemoved)
 		}
-		for line := range s.lines {
-			needs, isNeeded := strings.CutPrefix(line, "needs ")
-			command, _, _ := strings.Cut(needs, ":")
-			if isNeeded && slices.Contains(released, "command "+command) && !slices.Contains(released, line) {
-				t.Errorf("%s: new: %s", file, line)
-			}
+	}
+	for line := range s.lines {
+		needs, isNeeded := strings.CutPrefix(line, "needs ")
+		command, _, _ := strings.Cut(needs, ":")
+		if isNeeded && slices.Contains(released, "command "+command) && !slices.Contains(released, line) {
+			t.Errorf("new: %s", line)
 		}
 	}
 }
+
+const releasedSurface = "testdata/surface-" + keywardtest.LastRelease + ".txt"
+
+// removedOnPurpose has the lines of releasedSurface for which the changelog gives an upgrade step.
+var removedOnPurpose = []string{}
 
 // surface collects the lines of the current version.
 type surface struct {
@@ -122,14 +126,6 @@ func (s surface) commands(parent []string, helpArgs string) {
 			s.commands([]string{command}, command+" --help")
 		}
 	}
-}
-
-func (s surface) savedFiles() []string {
-	files, err := filepath.Glob("testdata/surface-*.txt")
-	if err != nil || len(files) == 0 {
-		s.t.Fatalf("%d files, %v", len(files), err)
-	}
-	return files
 }
 
 // flags adds the flags in a command's help. Those in its usage line are required.

@@ -201,7 +201,7 @@ func TestRetentionDays(t *testing.T) {
 		t.Errorf("the database has %d old events", n)
 	}
 
-	// The last release ignores both settings, and keeps the files.
+	// A rollback keeps the files.
 	records := len(keywardtest.TrailRecords(t, filepath.Join(s.Data, "trail")))
 	current := s.Binary
 	for _, binary := range []string{keywardtest.BinaryOfCommit(t, keywardtest.LastRelease), current} {

@@ -36,7 +36,7 @@ func CompatibleBinary(t testing.TB) string { return build(t, false, quickHashes(
 func ReleasedBinary(t testing.TB) string { return build(t, false, "") }
 
 // LastRelease is the commit of the newest release.
-const LastRelease = "6b340559"
+const LastRelease = "79890aa1"
 
 // BinaryOfCommit builds the keyward of an earlier commit. With -trimpath, Go's cache serves although the sources are in a new directory.
 func BinaryOfCommit(t testing.TB, commit string) string {
