@@ -3,28 +3,122 @@
 package commands
 
 import (
+	"bufio"
 	"context"
 	"errors"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/creack/pty"
 
 	"keyward/internal/keywardtest"
+	"keyward/internal/keywardtest/logs"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/keywardtest/wait"
 )
+
+// newDemo prepares `keyward demo`. The test fails if the demo leaves a file in its working, home or
+// temporary directory.
+func newDemo(t *testing.T, env []string) *exec.Cmd {
+	t.Helper()
+	binary, dir := keywardtest.Binary(t), t.TempDir()
+
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	t.Cleanup(func() {
+		cancel()
+		if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
+			t.Errorf("left behind: %v, %v", left, err)
+		}
+	})
+
+	demo := exec.CommandContext(ctx, binary, "demo")
+	demo.Dir = dir
+	demo.Env = append(env, "HOME="+dir, "TMPDIR="+dir)
+	return demo
+}
+
+// TestDemoIgnoresTheShell runs the demo in the shell of another installation, with further settings
+// that would each break or redirect it.
+func TestDemoIgnoresTheShell(t *testing.T) {
+	t.Parallel()
+	other := keywardtest.Start(t, keywardtest.Options{})
+	elsewhere := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		t.Errorf("the demo used an endpoint or proxy of the shell: %s %s", r.Method, r.URL)
+		w.WriteHeader(http.StatusForbidden)
+	}))
+	defer elsewhere.Close()
+
+	env := other.Env()
+	for _, name := range []string{
+		"AWS_ENDPOINT_URL_KMS", "AWS_ENDPOINT_URL_CLOUDHSM_V2", "HTTP_PROXY", "HTTPS_PROXY",
+	} {
+		env = append(env, name+"="+elsewhere.URL)
+	}
+	for _, name := range []string{
+		"AWS_PROFILE", "AWS_SESSION_TOKEN", "AWS_CA_BUNDLE", "CLOUDHSM_ROLE", "CLOUDHSM_PIN",
+		"KEYWARD_DATABASE", "KEYWARD_SEAL_PASSPHRASE", "KEYWARD_SEED", "KEYWARD_SERVICE",
+		"KEYWARD_POD", "KEYWARD_MAX_CONNECTIONS",
+	} {
+		env = append(env, name+"=invalid")
+	}
+
+	if out, err := newDemo(t, env).CombinedOutput(); err != nil {
+		t.Errorf("%v\n%s", err, out)
+	}
+
+	keys := must.Value(other.KMS().ListKeys(t.Context(), &kms.ListKeysInput{}))(t).Keys
+	if len(keys) > 0 {
+		t.Errorf("the demo created %d keys in the shell's installation", len(keys))
+	}
+}
+
+func TestInterruptedDemo(t *testing.T) {
+	t.Parallel()
+	keywardtest.DeliverHangups()
+
+	signal := func(s syscall.Signal) func(*exec.Cmd, io.Closer) error {
+		// A terminal signals the whole process group.
+		return func(demo *exec.Cmd, _ io.Closer) error { return syscall.Kill(-demo.Process.Pid, s) }
+	}
+	for name, interrupt := range map[string]func(demo *exec.Cmd, output io.Closer) error{
+		"interrupt":   signal(syscall.SIGINT),
+		"hangup":      signal(syscall.SIGHUP),
+		"closed_pipe": func(_ *exec.Cmd, output io.Closer) error { return output.Close() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			demo := newDemo(t, os.Environ())
+			demo.Stderr = logs.Capture(t, "keyward demo")
+			demo.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+			output := must.Value(demo.StdoutPipe())(t)
+			must.Do(t, demo.Start())
+
+			for lines := bufio.NewScanner(output); !strings.Contains(lines.Text(), "aws kms create-key"); {
+				if !lines.Scan() {
+					t.Fatalf("the demo ended early: %v", demo.Wait())
+				}
+			}
+			must.Do(t, interrupt(demo, output))
+
+			if err := demo.Wait(); !demo.ProcessState.Exited() {
+				t.Errorf("the demo was killed: %v", err)
+			}
+		})
+	}
+}
 
 // TestDemo runs `keyward demo` and checks the order of its scenes.
 func TestDemo(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
-	defer cancel()
-	demo := exec.CommandContext(ctx, keywardtest.Binary(t), "demo")
-	demo.Dir = t.TempDir()
+	demo := newDemo(t, os.Environ())
 	var stderr strings.Builder
 	demo.Stderr = &stderr
 	out, err := demo.Output()
@@ -48,9 +142,6 @@ func TestDemo(t *testing.T) {
 	}
 	if _, end, _ := strings.Cut(string(out), "No problems found"); strings.Contains(end, "continuous backups") {
 		t.Errorf("the demo advises backups of its temporary directory:\n%s", out)
-	}
-	if entries, err := filepath.Glob(filepath.Join(demo.Dir, "*")); err != nil || len(entries) != 0 {
-		t.Errorf("left behind: %v, %v", entries, err)
 	}
 }
 

@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"strings"
 
-	"keyward/internal/base/terminal"
 	"keyward/internal/command/cli"
 	"keyward/internal/command/daemon"
 	"keyward/internal/command/servers/demo"
@@ -20,27 +19,46 @@ import (
 	"keyward/internal/server"
 )
 
-// DemoCommand is `keyward demo`.
+// DemoCommand is `keyward demo`. It breaks a key store and sets published passwords, so no flag,
+// variable or configuration file may point it at an existing installation.
 type DemoCommand struct {
 	target.NoDiscovery
-	Data string `help:"Use the running installation with this data directory." absent:"a temporary installation" env:"KEYWARD_DATA" placeholder:"DIR"`
 }
 
-// Run plays on the installation of --data, or on a temporary one.
-func (c *DemoCommand) Run(ctx context.Context, env cli.Env) error {
-	if c.Data != "" {
-		return play(ctx, env, c.Data)
-	}
-	dir, err := os.MkdirTemp("", "keyward-demo-")
-	if err != nil {
+// Help implements kong.HelpProvider.
+func (*DemoCommand) Help() string {
+	return "The demo starts its own installation in a temporary directory, and deletes it on exit. " +
+		"It ignores the installations, credentials and settings of your shell."
+}
+
+// Run plays the demo on a temporary installation.
+func (*DemoCommand) Run(ctx context.Context, env cli.Env) error {
+	return daemon.WithTemporaryDir(ctx, "keyward-demo-", func(ctx context.Context, dir string) error {
+		if err := isolateEnvironment(dir); err != nil {
+			return err
+		}
+
+		err := serveDemo(ctx, env, filepath.Join(dir, "data"))
+		if ctx.Err() != nil {
+			return nil // the user stopped the demo
+		}
 		return err
-	}
-	err = playOnOwn(ctx, env, filepath.Join(dir, "data"))
-	return errors.Join(err, os.RemoveAll(dir))
+	})
 }
 
-// playOnOwn starts an installation in this process, plays on it and stops it.
-func playOnOwn(ctx context.Context, env cli.Env, data string) error {
+// isolateEnvironment replaces the environment of this process and its children. It keeps nothing,
+// because libraries such as the AWS SDK also read variables, and files in the home directory.
+func isolateEnvironment(dir string) error {
+	os.Clearenv()
+	return errors.Join(
+		os.Setenv("HOME", dir),
+		os.Setenv("TMPDIR", dir),
+		os.Setenv(target.ServiceVariable, "none"),
+	)
+}
+
+// serveDemo starts an installation in this process, plays on it and stops it.
+func serveDemo(ctx context.Context, env cli.Env, data string) error {
 	executable, err := daemon.HSMExecutable(cli.LogFlags{})
 	if err != nil {
 		return err
@@ -58,13 +76,11 @@ func playOnOwn(ctx context.Context, env cli.Env, data string) error {
 				Log: log, Progress: cli.CommandProgress(env.Stderr).Begin, Version: cli.VersionNumber(),
 			},
 			Data: data, Temporary: true, Executable: executable,
+			SingleAddress: true, // leaves the usual HSM addresses to real installations
 		}, func(server.Endpoint) { close(ready) })
 	}()
 	select {
 	case err := <-ended:
-		if ctx.Err() != nil {
-			return nil // the user stopped the start
-		}
 		return err
 	case <-ready:
 	}
@@ -77,7 +93,7 @@ func playOnOwn(ctx context.Context, env cli.Env, data string) error {
 func play(ctx context.Context, env cli.Env, data string) error {
 	environment, err := installation.ReadEnvironment(filepath.Join(data, "env"))
 	if err != nil {
-		return cli.Hinted(err, terminal.Command("keyward", "up", "--data", data))
+		return err
 	}
 	password, err := provision.ReadAdminPassword(data)
 	if err != nil {

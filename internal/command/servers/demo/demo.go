@@ -1,4 +1,4 @@
-// Package demo uses, breaks and repairs a custom key store on a running installation. For each step it prints the command
+// Package demo uses, breaks and repairs a custom key store on a temporary installation. For each step it prints the command
 // that an operator would type, and the installation's answer.
 package demo
 
@@ -41,13 +41,13 @@ type Config struct {
 // connectTimeout limits how long the demo waits for the store to connect or disconnect.
 const connectTimeout = 60 * time.Second
 
-// Play runs all scenes. The store must be CONNECTED, and is CONNECTED again if Play returns nil.
+// Play runs all scenes. The store must be CONNECTED.
 func Play(ctx context.Context, cfg Config) error {
 	s := &stage{Config: cfg}
 	for _, scene := range []func(context.Context) error{
 		s.useTheStore, s.changeThePassword, s.lockTheUser, s.diagnose, s.repair, s.examine,
 	} {
-		if err := scene(ctx); err != nil {
+		if err := cmp.Or(scene(ctx), s.failed); err != nil {
 			return err
 		}
 	}
@@ -98,9 +98,6 @@ func (s *stage) useTheStore(ctx context.Context) error {
 	store, err := firstStore(answer)
 	if err != nil {
 		return err
-	}
-	if store.ConnectionState != "CONNECTED" {
-		return fmt.Errorf("%s is %s: connect it, then run the demo again", s.StoreName, store.ConnectionState)
 	}
 	s.storeID, s.clusterID = store.CustomKeyStoreId, store.CloudHsmClusterId
 
@@ -316,7 +313,7 @@ func firstStore(a answer) (storeEntry, error) {
 		return storeEntry{}, err
 	}
 	if len(page.CustomKeyStores) == 0 {
-		return storeEntry{}, errors.New("key store not found: was keyward started with --empty?")
+		return storeEntry{}, errors.New("the response lists no key store")
 	}
 	return page.CustomKeyStores[0], nil
 }

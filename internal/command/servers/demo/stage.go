@@ -2,6 +2,7 @@ package demo
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -13,7 +14,7 @@ import (
 
 func (s *stage) say(format string, args ...any) {
 	_, err := fmt.Fprintf(s.Out, format+"\n", args...)
-	s.failed = errors.Join(s.failed, err)
+	s.failed = cmp.Or(s.failed, err)
 }
 
 func (s *stage) title(text string) { s.say("\n== %s\n", text) }
@@ -28,7 +29,7 @@ func (s *stage) show(a answer) {
 	}
 	var indented bytes.Buffer
 	if err := json.Indent(&indented, a, "", "    "); err != nil {
-		s.failed = errors.Join(s.failed, err)
+		s.failed = cmp.Or(s.failed, err)
 		return
 	}
 	s.say("%s", longValue.ReplaceAll(indented.Bytes(), []byte(`$1…"`)))
