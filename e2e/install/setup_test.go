@@ -22,7 +22,7 @@ func TestInterruptedSetup(t *testing.T) {
 	h.unchanged(func() {
 		h.fails(1, "keyward setup", "--yes")
 		h.fails(1, "keyward setup --yes", "--passphrase-file")
-		h.fails(2, scriptedSetup+" --restore ''", "--restore requires")
+		h.fails(2, scriptedSetup+" --restore ''", "--restore")
 		h.fails(1, scriptedSetup+" --config typo.yaml", `did you mean "listen"`)
 		h.fails(1, "umount /var/backups/keyward; "+scriptedSetup, "--local-backups")
 	})

@@ -7,7 +7,9 @@
 package command
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"io"
 	"os"
 	"path/filepath"
@@ -25,6 +27,7 @@ import (
 	"keyward/internal/command/daemon"
 	"keyward/internal/command/doctor"
 	"keyward/internal/command/drill"
+	"keyward/internal/command/flagvalue"
 	"keyward/internal/command/hosts"
 	"keyward/internal/command/hsms"
 	"keyward/internal/command/load"
@@ -87,6 +90,10 @@ type commands struct {
 	VersionFlag      kong.VersionFlag        `name:"version" hidden:"" help:"Print the version."`
 }
 
+// BeforeApply is called by the parser after it has read all sources of values, and before it
+// validates them.
+func (*commands) BeforeApply(parsed *kong.Context) error { return cli.ReadValues(parsed) }
+
 // groups has the headings in the lists of commands and flags. They appear in the order of their first entries.
 var groups = kong.Groups{
 	"run":      "Run keyward:",
@@ -119,6 +126,8 @@ func NewParser(env cli.Env) *kong.Kong {
 		kong.PostBuild(acceptStandardNames),
 		kong.ValueFormatter(flagHelp),
 		kong.TypeMapper(reflect.TypeFor[time.Duration](), kong.MapperFunc(cli.ReadDuration)),
+		flagvalue.DecimalNumbers(),
+		flagvalue.RejectEmpty(),
 		kong.Vars{"version": cli.Version()},
 		groups,
 	)
@@ -142,7 +151,8 @@ func run(ctx context.Context, parser *kong.Kong, env cli.Env) (status int) {
 		args = []string{"--help"}
 	}
 	parsed, err := parser.Parse(args)
-	if err != nil && !slices.Equal(args, cli.Retyped(args)) { // a pipe as --config can be read only once
+	mayBePasted := err != nil && !errors.Is(err, flagvalue.ErrEmpty) // Retyped drops blank values
+	if mayBePasted && !slices.Equal(args, cli.Retyped(args)) {       // a pipe as --config can be read only once
 		if again, failed := parser.Parse(cli.Retyped(args)); failed == nil {
 			parsed, err = again, nil
 		}
@@ -152,7 +162,7 @@ func run(ctx context.Context, parser *kong.Kong, env cli.Env) (status int) {
 		return 2
 	}
 	if err == nil {
-		err = cli.ReadValues(parsed, &env)
+		err = cmp.Or(cli.CheckDatabaseFlags(parsed), cli.ReadDataVariable(parsed, &env))
 	}
 	if err != nil {
 		_ = env.Report(misused(parser.Model, args, err))

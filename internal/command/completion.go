@@ -57,7 +57,7 @@ func (c *completionCommand) Run(env cli.Env) error {
 // proposeCommand is `keyward propose`, for the scripts of completionCommand.
 type proposeCommand struct {
 	target.NoDiscovery
-	Words []string `arg:"" optional:"" help:"The words of the command line up to the cursor, without the program's name."`
+	Words []string `arg:"" optional:"" allowempty:"" help:"The words of the command line up to the cursor, without the program's name."`
 }
 
 // Run prints the words that may be typed, one on each line.

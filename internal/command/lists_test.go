@@ -1,7 +1,6 @@
 package command
 
 import (
-	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -17,9 +16,7 @@ import (
 func readList(t *testing.T, command, name, typed string) []string {
 	t.Helper()
 
-	env := cli.Env{Getenv: os.Getenv}
-	parsed := must.Value(NewParser(env).Parse(append(strings.Fields(command), typed)))(t)
-	must.Do(t, cli.ReadValues(parsed, &env))
+	parsed := must.Value(NewParser(cli.Env{}).Parse(append(strings.Fields(command), typed)))(t)
 
 	values := parsed.Selected().Values()
 	at := slices.IndexFunc(values, func(v *kong.Value) bool { return v.Name == name })
@@ -44,17 +41,6 @@ func TestListSeparators(t *testing.T) {
 
 	if got := readList(t, "admin restore-keys --cluster c --label", "label", "A, B"); len(got) != 1 {
 		t.Errorf("a label was split into %q", got)
-	}
-}
-
-// Without --key, these commands apply to all keys.
-func TestBlankListSelectsNothing(t *testing.T) {
-	for _, command := range []string{"admin restore-keys --cluster c --key", "key-store delete-orphans Store --key"} {
-		for _, typed := range []string{" ", "\n", " , "} {
-			if len(readList(t, command, "key", typed)) == 0 {
-				t.Errorf("%s %q selects all keys", command, typed)
-			}
-		}
 	}
 }
 

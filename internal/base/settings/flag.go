@@ -30,8 +30,6 @@ type Flag struct {
 	Default    []string
 
 	Variable string // its environment variable, or ""
-	// VariableFillsEmpty lets the variable replace an empty value on the command line.
-	VariableFillsEmpty bool
 
 	// Normalize returns values in their canonical form, with one string for each item of a list.
 	// It returns invalid values unchanged.

@@ -72,10 +72,7 @@ func (f Flag) load(args []string, variable string, file *File) Setting {
 	}
 
 	if typed := Typed(args, f.Name); typed != nil {
-		replaced := f.VariableFillsEmpty && variable != "" && len(f.Normalize(typed)) == 0
-		if !replaced {
-			add(FromCommandLine, "", typed...)
-		}
+		add(FromCommandLine, "", typed...)
 	}
 	if variable != "" {
 		add(FromEnvironment, f.Variable, variable)

@@ -20,10 +20,10 @@ import (
 )
 
 type signInRevoke struct {
-	Person  *string `help:"The user's email address, session name or ID at the provider. Not case-sensitive." placeholder:"NAME" xor:"person"`
-	Issuer  string  `help:"The provider's issuer URL. If you also specify --person, only that user's access through this provider is revoked." placeholder:"URL" xor:"issuer"`
-	Role    string  `help:"The name of the role whose sessions to revoke." placeholder:"ROLE" xor:"person,issuer"`
-	Removed bool    `help:"Accept an issuer that is no longer registered."`
+	Person  string `help:"The user's email address, session name or ID at the provider. Not case-sensitive." placeholder:"NAME" xor:"person"`
+	Issuer  string `help:"The provider's issuer URL. If you also specify --person, only that user's access through this provider is revoked." placeholder:"URL" xor:"issuer"`
+	Role    string `help:"The name of the role whose sessions to revoke." placeholder:"ROLE" xor:"person,issuer"`
+	Removed bool   `help:"Accept an issuer that is no longer registered."`
 	target.InstallationFlags
 }
 
@@ -41,15 +41,14 @@ func (*signInRevoke) Help() string {
 
 // Run ends the sessions.
 func (c *signInRevoke) Run(ctx context.Context, env target.Env) error {
-	const example = "keyward admin sign-in revoke --person ada@example.com"
-	if c.Person != nil {
-		*c.Person = strings.TrimSpace(*c.Person)
-		if *c.Person == "" { // an unset variable must not revoke the whole provider
-			return cli.Hinted(errors.New("nothing was revoked: --person is empty"), example)
-		}
-	} else if c.Issuer+c.Role == "" {
-		return cli.Hinted(errors.New("nothing was revoked: specify --person, --issuer or --role"), example)
+	c.Person = strings.TrimSpace(c.Person)
+	if c.Person+c.Issuer+c.Role == "" {
+		return cli.Hinted(
+			errors.New("nothing was revoked: specify --person, --issuer or --role"),
+			"keyward admin sign-in revoke --person ada@example.com",
+		)
 	}
+
 	i, err := c.Open(ctx, env)
 	if err != nil {
 		return err
@@ -63,7 +62,7 @@ func (c *signInRevoke) command() string {
 }
 
 func (c *signInRevoke) revoke(ctx context.Context, i *target.Connection, w io.Writer) error {
-	in := operator.RevokeSessionsInput{Person: c.Person, RoleName: operation.Optional(c.Role), Removed: &c.Removed}
+	in := operator.RevokeSessionsInput{Person: operation.Optional(c.Person), RoleName: operation.Optional(c.Role), Removed: &c.Removed}
 	if c.Issuer != "" {
 		in.ProviderId = new(identity.WithoutScheme(c.Issuer))
 	}
@@ -100,7 +99,7 @@ func (c *signInRevoke) report(out *operator.RevokeSessionsOutput) []string {
 			"sessions. Only administrators of those accounts or of the management account can revoke them.")
 	}
 	switch until := out.CutoffTime.UTC().Format(time.RFC3339); {
-	case c.Person != nil:
+	case c.Person != "":
 		if *out.Sessions == 0 {
 			add("No active session matched this name. Compare it with the name in the audit log.")
 		}
@@ -111,7 +110,7 @@ func (c *signInRevoke) report(out *operator.RevokeSessionsOutput) []string {
 			add("Warning: these users have sessions without a known email address. If one of them is the same "+
 				"person, revoke that name too: %s", strings.Join(out.Unnamed, " "))
 		}
-		add("Old and new ID tokens for this user are rejected until you run: %s", terminal.Command("keyward", "admin", "sign-in", "unblock", "--person", *c.Person))
+		add("Old and new ID tokens for this user are rejected until you run: %s", terminal.Command("keyward", "admin", "sign-in", "unblock", "--person", c.Person))
 		add("You must also disable the user's account and revoke their refresh tokens at the provider.")
 	case c.Role != "":
 		add("The role rejects ID tokens issued up to %s. Principals allowed by its trust policy can assume it again.", until)

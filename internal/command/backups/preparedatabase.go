@@ -25,7 +25,7 @@ type PrepareDatabase struct {
 
 type chartInit struct {
 	target.NoDiscovery
-	Backups string `help:"Refuse to create one if this destination has backups." placeholder:"PATH" s3:""`
+	Backups string `help:"Refuse to create one if this destination has backups. Empty if there is no destination." allowempty:"" placeholder:"PATH" s3:""`
 	cli.S3Flag
 	target.RootKeyFlags
 }

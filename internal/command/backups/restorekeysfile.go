@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/alecthomas/kong"
-
 	"keyward/internal/backup"
 	"keyward/internal/base/backupfile"
 	"keyward/internal/base/terminal"
@@ -19,7 +17,7 @@ import (
 )
 
 // Validate is called by the parser.
-func (c *RestoreKeys) Validate(parsed *kong.Context) error {
+func (c *RestoreKeys) Validate() error {
 	forCluster := len(c.Label) > 0 || c.Backup != "" || c.AllowDuplicateLabels
 	forMissing := c.DefaultPolicy || c.PassphraseFile != "" || !c.AsOfTime().IsZero()
 	isRepair := c.File != "" && !c.Missing
@@ -29,8 +27,6 @@ func (c *RestoreKeys) Validate(parsed *kong.Context) error {
 	case (c.Cluster != "") == usesFiles:
 		return errors.New("specify either --cluster CLUSTER-ID to restore keys from cluster backups, " +
 			"or --missing or --file FILE to use backup files")
-	case c.File == "" && cli.IsTyped(parsed, cli.FlagNamed(parsed.Flags(), "file")) && c.Missing:
-		return errors.New("--file is empty") // an unset variable must not select other backups
 	case !c.Missing && forMissing:
 		return errors.New("--default-policy, --passphrase-file and --as-of require --missing")
 	case c.Missing && c.Force:
@@ -45,8 +41,6 @@ func (c *RestoreKeys) Validate(parsed *kong.Context) error {
 		return errors.New("--password-file and --dry-run require --cluster or --missing")
 	case isRepair && len(c.Key) == 0:
 		return errors.New("--file requires --key KEY-ID to repair a corrupted key, or --missing to add missing keys")
-	case c.Missing && len(c.Key) == 0 && cli.IsTyped(parsed, cli.FlagNamed(parsed.Flags(), "key")):
-		return errors.New("--key is empty") // an unset variable must not select all keys
 	case c.Missing && slices.ContainsFunc(c.Key, func(name string) bool { return strings.Contains(name, "alias/") }):
 		return errors.New("--key requires a key ID or ARN, not an alias; the alias's CreateAlias event has the ID")
 	}

@@ -29,7 +29,7 @@ func (f AsOfFlag) RequireBucket(source string) error {
 	return nil
 }
 
-// pastTime rejects empty and future times, which would select the bucket's current state.
+// pastTime rejects future times, which would select the bucket's current state.
 type pastTime struct{ at time.Time }
 
 // Decode implements kong.MapperValue.

@@ -20,6 +20,14 @@ func databaseToRead(parsed *kong.Context) *kong.Flag {
 	return FlagNamed(parsed.Flags(), "database")
 }
 
+// CheckDatabaseFlags rejects a command line with both --database and --database-from-env.
+func CheckDatabaseFlags(parsed *kong.Context) error {
+	if url := databaseToRead(parsed); url != nil && IsTyped(parsed, url) {
+		return errors.New("--database-from-env replaces --database: specify only one of them")
+	}
+	return nil
+}
+
 // ReadDatabaseVariable carries out --database-from-env.
 func ReadDatabaseVariable(parsed *kong.Context, env Env) error {
 	flag := databaseToRead(parsed)

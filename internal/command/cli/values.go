@@ -30,6 +30,9 @@ func (e Env) DataDir(flag string) string {
 // that web pages replace.
 func Retyped(args []string) (typed []string) {
 	for _, arg := range args {
+		if arg == "" { // otherwise the next argument would take its place
+			typed = append(typed, arg)
+		}
 		for _, word := range strings.FieldsFunc(arg, func(r rune) bool { return r == '\r' || r == '\u00a0' }) {
 			typed = append(typed, usertext.Option(word))
 		}
@@ -37,40 +40,41 @@ func Retyped(args []string) (typed []string) {
 	return typed
 }
 
-// ReadValues reads the values of all flags and arguments as package usertext does. A flag's placeholder selects the kind of value. Afterwards
-// env returns KEYWARD_DATA in the same form.
-func ReadValues(parsed *kong.Context, env *Env) error {
-	command := parsed.Selected()
-	if !command.Passthrough { // others read their arguments themselves
-		for _, value := range command.Positional {
-			if err := ReadValue(value); err != nil {
-				return fmt.Errorf("%s: %w", value.Summary(), err)
-			}
+// ReadValues normalizes the values of all flags and arguments as package usertext does. It must run
+// before the parser applies the command line, so that validation sees the normalized values.
+func ReadValues(parsed *kong.Context) error {
+	for _, path := range parsed.Path {
+		if path.Positional == nil || path.Parent.Passthrough { // such commands read their own arguments
+			continue
+		}
+		if err := ReadValue(path.Positional, parsed.Value(path)); err != nil {
+			return fmt.Errorf("%s: %w", path.Positional.Summary(), err)
 		}
 	}
-	needsVariable, noURL := command.Passthrough, false
+
 	for _, flag := range parsed.Flags() {
-		typed := IsTyped(parsed, flag)
-		if err := ReadValue(flag.Value); err != nil {
-			source := "--" + flag.Name
-			if !typed && len(flag.Envs) > 0 {
-				source = flag.Envs[0]
-			}
+		source, value := "--"+flag.Name, flag.Target
+		if IsTyped(parsed, flag) {
+			value = parsed.Value(&kong.Path{Flag: flag})
+		} else if len(flag.Envs) > 0 {
+			source = flag.Envs[0]
+		}
+
+		if err := ReadValue(flag.Value, value); err != nil {
 			return fmt.Errorf("%s: %w", source, err)
 		}
-		emptyData := flag.Name == "data" && flag.Target.IsZero()
-		emptyURL := flag.Name == "database" && typed && flag.Target.IsZero() && len(flag.Envs) == 0
-		needsVariable = needsVariable || emptyData
-		noURL = noURL || emptyURL
 	}
-	if noURL && needsVariable && !slices.Contains(takesEmptyURL, command.Name) { // the command would use whatever folder is there
-		return errors.New("--database is empty: provide the database URL, or specify a directory with --data DIR instead")
-	}
-	if url := databaseToRead(parsed); url != nil && IsTyped(parsed, url) && !url.Target.IsZero() {
-		return errors.New("--database-from-env replaces --database: specify only one of them")
-	}
+	return nil
+}
+
+// ReadDataVariable makes env return KEYWARD_DATA in the same form as --data. An invalid value is
+// an error only if the command would use it.
+func ReadDataVariable(parsed *kong.Context, env *Env) error {
+	flag := FlagNamed(parsed.Flags(), "data")
+	isUsed := parsed.Selected().Passthrough || flag != nil && flag.Target.IsZero()
+
 	data, err := ReadPath(env.Getenv(DataVariable))
-	if err != nil && needsVariable {
+	if err != nil && isUsed {
 		return fmt.Errorf("%s: %w", DataVariable, err)
 	}
 	*env = env.With(DataVariable, data)
@@ -92,54 +96,55 @@ func FlagNamed(flags []*kong.Flag, name string) *kong.Flag {
 	return nil
 }
 
-// takesEmptyURL are commands that took an empty --database for a missing one in earlier releases. Scripts may rely on that.
-var takesEmptyURL = []string{"recover", "verify", "keys"}
-
-// ReadValue normalizes the value of a flag or an argument in place.
-func ReadValue(v *kong.Value) error {
-	if IsList(v) && v.Target.Len() > 0 {
-		v.Target.Set(reflect.ValueOf(splitLists(v.Target.Interface().([]string))))
+// ReadValue normalizes a value of a flag or an argument in place.
+func ReadValue(v *kong.Value, value reflect.Value) error {
+	if IsList(v) && value.Len() > 0 {
+		items := usertext.List(strings.Join(value.Interface().([]string), ","))
+		value.Set(reflect.ValueOf(items))
 	}
 
-	read := usertext.Value
-	switch v.Tag.PlaceHolder {
-	case "DIR", "FILE", "PATH":
-		read = ReadPath
-	case "PATH|URL":
-		if strings.Contains(v.Target.String(), "://") { // package postgres reads it
-			return nil
+	return readTexts(value, func(text string) (string, error) { return ReadText(v, text) })
+}
+
+// readTexts replaces each string in a value with the result of read.
+func readTexts(value reflect.Value, read func(string) (string, error)) error {
+	switch value.Kind() {
+	case reflect.Pointer:
+		return readTexts(value.Elem(), read)
+	case reflect.Slice:
+		for _, item := range value.Seq2() {
+			if err := readTexts(item, read); err != nil {
+				return err
+			}
 		}
-		read = ReadPath
-	case "NAME", "ID|NAME", "NAME=VALUE", "COMMAND": // may contain any character
-		return nil
-	}
-	if v.Tag.Has("s3") {
-		read = ReadBackupPath
-	}
-	switch v.Name {
-	case "account":
-		read = usertext.Account
-	case "database": // package postgres reads it
-		return nil
-	}
-	texts := []reflect.Value{v.Target}
-	if v.Target.Kind() == reflect.Slice {
-		texts = nil
-		for i := range v.Target.Len() {
-			texts = append(texts, v.Target.Index(i))
-		}
-	}
-	for _, text := range texts {
-		if text.Kind() != reflect.String {
-			continue
-		}
-		value, err := read(text.String())
+	case reflect.String:
+		text, err := read(value.String())
 		if err != nil {
 			return err
 		}
-		text.SetString(value)
+		value.SetString(text)
 	}
 	return nil
+}
+
+// ReadText normalizes one text of a flag or an argument. The placeholder selects the kind of value.
+func ReadText(v *kong.Value, text string) (string, error) {
+	is := func(placeholders ...string) bool { return slices.Contains(placeholders, v.Tag.PlaceHolder) }
+
+	switch {
+	case is("NAME", "ID|NAME", "NAME=VALUE", "COMMAND"): // may contain any character
+		return text, nil
+	case v.Name == "database", is("PATH|URL") && strings.Contains(text, "://"):
+		return text, nil // package postgres reads it
+	case v.Name == "account", is("ACCOUNT"):
+		return usertext.Account(text)
+	case v.Tag.Has("s3"):
+		return ReadBackupPath(text)
+	case is("DIR", "FILE", "PATH", "PATH|URL"):
+		return ReadPath(text)
+	default:
+		return usertext.Value(text)
+	}
 }
 
 // ReadDuration is the kong.Mapper of durations.

@@ -10,7 +10,7 @@ import (
 type setAttributeCommand struct {
 	Filter []string `required:"" sep:"none" placeholder:"NAME=VALUE" help:"A filter that matches exactly one key, such as attr.label=NAME."`
 	Name   string   `required:"" placeholder:"NAME" help:"The attribute: label, id, wrap-template, unwrap-template, or a Boolean attribute."`
-	Value  []string `required:"" sep:"none" placeholder:"VALUE" help:"The new value. For a template, specify a list, such as extractable=false key-type=aes."`
+	Value  []string `required:"" sep:"none" allowempty:"" placeholder:"VALUE" help:"The new value. For a template, specify a list, such as extractable=false key-type=aes."`
 	approvalOption
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"keyward/internal/base/usertext"
 	"keyward/internal/command/clusters"
+	"keyward/internal/command/flagvalue"
 	"keyward/internal/hsm/clusterconfig"
 )
 
@@ -184,6 +185,8 @@ func newParser(grammar any, usage *strings.Builder) *kong.Kong {
 		kong.Description(description),
 		kong.NamedMapper("value", kong.MapperFunc(readValue)),
 		kong.NamedMapper("addresses", kong.MapperFunc(readAddresses)),
+		flagvalue.DecimalNumbers(),
+		flagvalue.RejectEmpty(),
 		kong.NoDefaultHelp(),
 		kong.Writers(usage, usage),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true, WrapUpperBound: 120}),

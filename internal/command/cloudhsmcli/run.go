@@ -111,8 +111,6 @@ func (e *Env) configure(ctx context.Context, args []string) int {
 	}
 	parsed, err := parse(&grammar, joinAddresses(args))
 	switch {
-	case slices.ContainsFunc(args, isEmpty):
-		return e.usage(errEmptyValue)
 	case err != nil:
 		return e.usage(err)
 	case parsed.command == nil:

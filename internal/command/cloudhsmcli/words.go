@@ -18,8 +18,6 @@ const (
 var (
 	errOpenQuote = errors.New("a quotation mark is not closed")
 	errOpenSlash = errors.New("nothing follows the backslash")
-	// errEmptyValue keeps configure-cli from ignoring an option: the next commands would work on another cluster.
-	errEmptyValue = errors.New("an option has an empty value; check for an unset variable")
 )
 
 // pastedPrompt matches the prompts before a command that was copied from a page or a terminal.
@@ -121,17 +119,16 @@ func joinAddresses(args []string) []string {
 	for _, arg := range args {
 		last := len(out) - 1
 		if last > 0 && (out[last-1] == "-a" || out[last-1] == "--address") && !isOption(arg) {
-			out[last] += "," + arg
+			if arg == "" || out[last] == "" { // the parser rejects it as a value of its own
+				out = append(out, out[last-1], arg)
+			} else {
+				out[last] += "," + arg
+			}
 			continue
 		}
 		out = append(out, arg)
 	}
 	return out
-}
-
-// isEmpty reports whether an argument is an option's empty value.
-func isEmpty(arg string) bool {
-	return arg == "" || isOption(arg) && strings.HasSuffix(strings.TrimSpace(arg), "=")
 }
 
 func isPasswordOption(name string) bool {

@@ -14,6 +14,7 @@ import (
 	"keyward/internal/base/settings"
 	"keyward/internal/base/usertext"
 	"keyward/internal/command/cli"
+	"keyward/internal/command/flagvalue"
 )
 
 // ConfigFlag has the flags with which servers read and check their configuration.
@@ -79,11 +80,31 @@ func applySetting(flags []*kong.Flag, name string, node *yaml.Node, effective se
 		return invalidValue(flag)
 	}
 
-	value, err := parseValue(flag, settings.Texts(node))
+	texts := settings.Texts(node)
+	if err := checkEmpty(flag, texts); err != nil {
+		return err
+	}
+
+	value, err := parseValue(flag, texts)
 	if err == nil && !effective[name].OverridesFile() {
 		flag.Apply(value)
 	}
 	return err
+}
+
+// checkEmpty applies the command line's rule for empty values to a setting. An empty seal or
+// database setting only causes a warning, because another source often specifies these secrets.
+func checkEmpty(flag *kong.Flag, texts []string) error {
+	if flag.Name == "database" || declareFlag(flag).Is(settings.Seal) {
+		return nil
+	}
+
+	for _, text := range texts {
+		if flagvalue.CheckEmpty(flag.Value, text) != nil {
+			return fmt.Errorf("%s is empty: specify a value, or remove the setting", flag.Name)
+		}
+	}
+	return nil
 }
 
 // parseValue returns the value that a flag would get from texts.
@@ -93,7 +114,7 @@ func parseValue(flag *kong.Flag, texts []string) (reflect.Value, error) {
 	if !parseAll(&value, texts) {
 		return reflect.Value{}, invalidValue(flag)
 	}
-	if err := cli.ReadValue(&value); err != nil {
+	if err := cli.ReadValue(&value, value.Target); err != nil {
 		return reflect.Value{}, fmt.Errorf("%s: %w", flag.Name, err)
 	}
 	return value.Target, nil
@@ -138,8 +159,10 @@ func isNoText(node *yaml.Node) bool {
 // parseAll parses texts into a value, and reports whether all are valid. It drops the parser's errors, because they quote the text.
 func parseAll(value *kong.Value, texts []string) bool {
 	for _, text := range texts {
-		if value.Enum != "" && !value.EnumMap()[text] {
-			return false
+		if value.Enum != "" {
+			if choice, _ := cli.ReadText(value, text); !value.EnumMap()[choice] {
+				return false
+			}
 		}
 		if value.Parse(kong.ScanAsType(kong.FlagValueToken, text), value.Target) != nil {
 			return false

@@ -87,6 +87,9 @@ func TestConfigMistakes(t *testing.T) {
 		"audit: SECRET":                      "1: audit needs one of durable, relaxed",
 		"drain: SECRET":                      "1: drain needs a valid value for --drain=DURATION",
 		"seal-key:":                          "1: seal-key needs a valid value",
+		`trail: ""`:                          "1: trail is empty",
+		`tls-name: [a, " "]`:                 "1: tls-name is empty",
+		"key-store-rate: 0x10":               "1: key-store-rate needs a valid value",
 		"listen: [SECRET, b]":                "1: listen needs a valid value",
 		"acme-name: [[SECRET]]":              "1: acme-name needs a valid value",
 		"quota: {keys: SECRET}":              "1: quota needs pairs of NAME: N",
@@ -102,5 +105,24 @@ func TestConfigMistakes(t *testing.T) {
 		if status != 2 || !strings.HasPrefix(stderr, "keyward: k.yaml:"+want) || strings.Contains(stderr, "SECRET") {
 			t.Errorf("%q gives status %d and %s", text, status, stderr)
 		}
+	}
+}
+
+func TestSettingsAreReadLikeFlags(t *testing.T) {
+	commandtest.WriteConfig(t, `key-store-rate: 077
+quota: {keys: 010}
+account: 4444-5555-6666
+audit: "relaxed "
+tls-cert: ""
+`)
+	t.Setenv("KEYWARD_MAX_CONNECTIONS", "0100")
+	t.Setenv("KEYWARD_SEED", "seed.yaml\r")
+	t.Setenv("KEYWARD_TRAIL_DAYS", "")
+
+	c := parse[servers.UpCommand](t, "up --config k.yaml")
+	got := []any{c.KeyStoreRate, c.Quota["keys"], c.Account, c.Audit, c.MaxConnections, c.Seed}
+	want := []any{77, 10, "444455556666", "relaxed", 100, "seed.yaml"}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }

@@ -101,7 +101,7 @@ func (c *Configuration) ForBackups() map[string][]string {
 	return saved
 }
 
-// DayCount is a number of days, such as 30 or 30d. A configuration file may leave it empty.
+// DayCount is a number of days, such as 30 or 30d. Its environment variable may be empty.
 type DayCount int
 
 // UnmarshalText implements encoding.TextUnmarshaler.

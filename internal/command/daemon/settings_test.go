@@ -85,7 +85,7 @@ func TestSettingsWarnings(t *testing.T) {
 		{variable: "KEYWARD_DATABASE=", want: "KEYWARD_DATABASE is empty"},
 		{variable: "KEYWARD_SEAL_PASSPHRASE=", want: "KEYWARD_SEAL_PASSPHRASE is empty"},
 		{file: `seal-key: ""`, want: "seal-key (k.yaml:1) is empty"},
-		{flags: "--data=", want: "data (command line) is empty"},
+		{file: `database: ""`, want: "database (k.yaml:1) is empty"},
 		{file: "data: /srv/${STAGE}", want: "unfilled template"},
 		{file: `data: "{{ dir }}"`, want: "unfilled template"},
 		{flags: "--data DIR", want: "unfilled template"},

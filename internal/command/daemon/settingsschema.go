@@ -29,10 +29,9 @@ func declareFlags(command *kong.Node) settings.Flags {
 
 func declareFlag(flag *kong.Flag) settings.Flag {
 	declared := settings.Flag{
-		Name:               flag.Name,
-		Variable:           cli.VariableOf(flag.Value),
-		VariableFillsEmpty: flag.Tag.Has("variable"),
-		Default:            flagValues(reflect.Zero(flag.Target.Type())),
+		Name:     flag.Name,
+		Variable: cli.VariableOf(flag.Value),
+		Default:  flagValues(reflect.Zero(flag.Target.Type())),
 		Normalize: func(texts []string) []string {
 			if value, err := parseValue(flag, texts); err == nil {
 				return flagValues(value)

@@ -43,10 +43,7 @@ func (c *Configuration) checkOverrides(s settings.Setting, flag *kong.Flag, args
 
 	typed := settings.Typed(args, s.Name)
 	takesOneValue := !flag.IsCumulative() && !flag.IsBool()
-	switch {
-	case typed != nil && s.Source != settings.FromCommandLine:
-		c.Warnf("%s (%s) is empty", s.Name, settings.FromCommandLine)
-	case takesOneValue && len(slices.Compact(typed)) > 1:
+	if takesOneValue && len(slices.Compact(typed)) > 1 {
 		c.Warnf("--%s is specified more than once: only the last value is used", s.Name)
 	}
 }

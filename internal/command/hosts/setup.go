@@ -7,8 +7,6 @@ import (
 	"os"
 	"strings"
 
-	"github.com/aws/aws-sdk-go-v2/aws"
-
 	"keyward/internal/backup"
 	"keyward/internal/command/backupchoice"
 	"keyward/internal/command/cli"
@@ -25,7 +23,7 @@ type SetupCommand struct {
 	Name           []string `help:"A DNS name or IP address by which clients reach this host. Can be repeated." placeholder:"HOST" list:""`
 	Admin          string   `help:"Make this IAM user an administrator, write its credentials to /root/USER.env, and deactivate the initial access key." placeholder:"USER"`
 	Config         string   `help:"Merge this YAML file into the service's configuration. The file contains settings for \"keyward up\", or for \"keyward serve\" if you specify --node." placeholder:"FILE"`
-	Restore        *string  `group:"backup" help:"Restore data and settings from this backup file, or from the newest backup in this directory or s3://BUCKET/PREFIX. Existing data is moved aside." placeholder:"PATH"`
+	Restore        string   `group:"backup" help:"Restore data and settings from this backup file, or from the newest backup in this directory or s3://BUCKET/PREFIX. Existing data is moved aside." placeholder:"PATH" s3:""`
 	WithoutEvents  bool     `group:"backup" help:"With --restore, skip audit events and HSM audit logs, to restore faster or because they are corrupted."`
 	PassphraseFile string   `group:"backup" help:"Read the recovery passphrase from this file." absent:"ask on the terminal" placeholder:"FILE"`
 	BackupTo       string   `group:"backup" help:"Write backups to this directory or s3://BUCKET/PREFIX." absent:"the configured destination, or the bucket of --restore" placeholder:"PATH" s3:""`
@@ -46,34 +44,32 @@ func (*SetupCommand) Help() string {
 		"An existing installation keeps its keys, and it is safe to repeat the command."
 }
 
-// Validate is called by the parser. An unset variable must not turn a restore into a new installation.
+// Validate is called by the parser.
 func (c *SetupCommand) Validate() error {
-	setsUp := c.Node || c.Restore != nil || len(c.Name) > 0 || c.Admin != "" || c.Config+c.BackupTo+c.S3Config != "" || c.LocalBackups
+	setsUp := c.Node || c.Restore != "" || len(c.Name) > 0 || c.Admin != "" || c.Config+c.BackupTo+c.S3Config != "" || c.LocalBackups
 	if c.ChangePassphrase && setsUp {
 		return errors.New("--change-passphrase can only be combined with --passphrase-file and --yes")
 	}
 	if c.Check && !c.Node {
 		return errors.New("--check requires --node")
 	}
-	if c.Node && (c.Restore != nil || len(c.Name) > 0 || c.Admin != "" || c.PassphraseFile != "") {
+	if c.Node && (c.Restore != "" || len(c.Name) > 0 || c.Admin != "" || c.PassphraseFile != "") {
 		return errors.New("--node cannot be combined with --name, --admin, --restore or --passphrase-file")
 	}
-	if c.WithoutEvents && c.Restore == nil {
+	if c.WithoutEvents && c.Restore == "" {
 		return errors.New("--without-events requires --restore")
 	}
-	if c.Restore != nil && *c.Restore == "" {
-		return errors.New("--restore requires a backup file or directory")
-	}
-	return c.RequireBucket(aws.ToString(c.Restore))
+	return c.RequireBucket(c.Restore)
 }
 
 // Run sets up the service, and then lists what is still open.
-func (c *SetupCommand) Run(ctx context.Context, env cli.Env) (err error) {
+func (c *SetupCommand) Run(ctx context.Context, env cli.Env) error {
 	options := setup.Options{
 		Names:          c.Name,
 		Admin:          c.Admin,
 		Config:         c.Config,
 		PassphraseFile: c.PassphraseFile,
+		Restore:        c.Restore,
 		WithoutEvents:  c.WithoutEvents,
 		AsOf:           c.AsOfTime(),
 		BackupTo:       c.BackupTo,
@@ -95,11 +91,6 @@ func (c *SetupCommand) Run(ctx context.Context, env cli.Env) (err error) {
 			return backupchoice.OfferWithoutEvents(ctx, env, from, backupchoice.Pace{WithCheck: true, MayAsk: !c.Yes})
 		},
 		ChangePassphrase: c.ChangePassphrase,
-	}
-	if c.Restore != nil {
-		if options.Restore, err = cli.ReadBackupPath(*c.Restore); err != nil {
-			return err
-		}
 	}
 	if operator := prompt.New(env.Stdin, env.Stderr); operator != nil {
 		options.Terminal = operator

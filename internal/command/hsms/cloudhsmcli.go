@@ -10,7 +10,7 @@ import (
 
 // CloudHSMCLICommand is `keyward cloudhsm-cli …`. The shell parses its own arguments.
 type CloudHSMCLICommand struct {
-	Args []string `arg:"" optional:"" passthrough:""`
+	Args []string `arg:"" optional:"" passthrough:"" allowempty:""`
 }
 
 // Needs implements target.Command.

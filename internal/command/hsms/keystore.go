@@ -40,10 +40,6 @@ type repairFlags struct {
 type procedure func(context.Context, target.Env, *repair.Runner) error
 
 func (f repairFlags) run(ctx context.Context, env target.Env, admin *hsmadmin.LoginFlags, do procedure) (err error) {
-	if f.Store == "" {
-		return cli.Hinted(errors.New("the key store's ID or name is empty"), "to list the key stores: keyward doctor")
-	}
-
 	access := hsmadmin.Access{Dialog: env.Dialog(), Default: hsmadmin.StoredAdmin}
 	if admin != nil {
 		if access.Given, err = admin.GivenLogin(env.Env); err != nil {
@@ -174,7 +170,7 @@ func (c *keyStoreMove) Run(ctx context.Context, env target.Env) error {
 
 type keyStoreExec struct {
 	repairFlags
-	Command []string `arg:"" sep:"none" placeholder:"COMMAND" help:"The CloudHSM CLI command, preceded by --. For example: -- key list --verbose"`
+	Command []string `arg:"" sep:"none" allowempty:"" placeholder:"COMMAND" help:"The CloudHSM CLI command, preceded by --. For example: -- key list --verbose"`
 	hsmadmin.LoginFlags
 }
 

@@ -33,10 +33,6 @@ type waitKeyStore struct {
 
 // Run prints the connection state, followed by the error code of a failed connection.
 func (c *waitKeyStore) Run(ctx context.Context, env target.Env) error {
-	if c.Store == "" {
-		return cli.Hinted(errors.New("the key store's ID or name is empty"), "aws kms describe-custom-key-stores")
-	}
-
 	hint := terminal.Command("keyward", "doctor", "--key-store", c.Store)
 	return c.wait(ctx, env, hint, func(p performer.Performer) (string, error) {
 		return p.AwaitStore(ctx, c.Store, kmstypes.ConnectionStateType(c.State))

@@ -29,7 +29,7 @@ const (
 // configuration file can point it at an existing installation.
 type DevCommand struct {
 	target.NoDiscovery
-	Command []string `arg:"" optional:"" passthrough:"partial" help:"After --, a command to run against the server, such as \"make test\"." placeholder:"COMMAND"`
+	Command []string `arg:"" optional:"" passthrough:"partial" allowempty:"" help:"After --, a command to run against the server, such as \"make test\"." placeholder:"COMMAND"`
 
 	Credentials string `help:"The administrator's access key ID and secret. They are printed, so never use real credentials." absent:"test:test" env:"KEYWARD_DEV_CREDENTIALS" placeholder:"ID:SECRET"`
 	Seed        string `help:"Create the keys, users, roles and key stores in this seed file." env:"KEYWARD_SEED" placeholder:"FILE"`

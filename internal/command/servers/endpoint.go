@@ -53,8 +53,8 @@ type endpointFlags struct {
 	ProxyHeaders   []string `group:"network" help:"The headers that the trusted proxies set: proxy-protocol, x-forwarded-for, or x-forwarded-for,x-forwarded-proto. All others are ignored." placeholder:"NAME" list:""`
 
 	ConsoleHost string `group:"network" help:"The host name of a TLS proxy in front of /console/ and /metrics." placeholder:"HOST"`
-	TLSCert     string `group:"tls" name:"tls-cert" help:"Serve TLS with the certificate in this PEM file." placeholder:"FILE"`
-	TLSKey      string `group:"tls" name:"tls-key" help:"The PEM file with the private key of --tls-cert." placeholder:"FILE" setting:"secret-file"`
+	TLSCert     string `group:"tls" name:"tls-cert" help:"Serve TLS with the certificate in this PEM file. An empty value cancels an earlier --tls-cert." allowempty:"" placeholder:"FILE"`
+	TLSKey      string `group:"tls" name:"tls-key" help:"The PEM file with the private key of --tls-cert. An empty value cancels an earlier --tls-key." allowempty:"" placeholder:"FILE" setting:"secret-file"`
 
 	TLSSelfSigned bool     `group:"tls" name:"tls-self-signed" help:"Serve TLS with the installation's own CA. Clients must trust the CA certificate, endpoint.crt, which \"up\" writes to the data directory, and \"serve\" to --endpoint-dir."`
 	TLSNames      []string `group:"tls" name:"tls-name" help:"Add a host name or IP address to the self-signed certificate, such as that of a load balancer. Can be repeated." placeholder:"HOST" list:""`

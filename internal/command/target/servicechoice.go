@@ -69,18 +69,16 @@ func chooseService(ctx context.Context, line CommandLine, env Env, find findServ
 // readSelection sets other if the operator certainly means another installation.
 func readSelection(ctx context.Context, line CommandLine, env Env) (given selection, other bool) {
 	name := strings.TrimSpace(env.Getenv(ServiceVariable))
-	_, typedDatabase := line.typed("database")
-	if line.needs().Discovery != DiscoverAll || name == "none" || typedDatabase || line.isSet("database") {
+	if line.needs().Discovery != DiscoverAll || name == "none" || line.isSet("database") {
 		return given, true
 	}
 	if name != "" {
 		given.unit = strings.TrimSuffix(name, ".service") + ".service"
 	}
 
-	// An empty --data comes from an unset variable in a script that was meant for another installation.
 	if data, typed := line.typed("data"); typed {
 		given.data = data
-		return given, data == ""
+		return given, false
 	}
 
 	shell, err := loginsession.LoadConfig(ctx, config.WithEC2IMDSClientEnableState(imds.ClientDisabled))

@@ -92,8 +92,6 @@ func TestEveryAdminCommandFindsTheService(t *testing.T) {
 func TestOtherInstallationsTakePrecedence(t *testing.T) {
 	for _, test := range []struct{ variable, directory, command string }{
 		{command: "admin seal list --data other"},
-		{command: "admin seal list --data="},
-		{command: "admin recover --database="},
 		{command: "admin seal list --database postgres://other"},
 		{command: "admin seal list", variable: "KEYWARD_DATA=other"},
 		{command: "admin seal list", variable: "KEYWARD_SERVICE=none"},

@@ -165,6 +165,7 @@ func goList(t *testing.T, args ...string) string {
 // commandLibraries are the packages in internal/command that groups of commands may import.
 var commandLibraries = []string{
 	"cli", "target", "daemon", "backupchoice", "hsmadmin", "cloudhsmcli", "clusters", "login", "completion", "prompt",
+	"flagvalue",
 }
 
 // TestCommandGroupsAreIndependent checks that only package command imports a group of commands.
