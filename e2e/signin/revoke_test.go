@@ -181,7 +181,7 @@ func TestRevokeCommands(t *testing.T) {
 
 	for cause, args := range map[string][]string{
 		"specify --person, --issuer or --role": nil,
-		"--person is empty":                    {"--person", " ", "--issuer", c.provider.Issuer},
+		"--person: ":                           {"--person", " ", "--issuer", c.provider.Issuer},
 		"can't be used together":               {"--person", "ada", "--role", "Ops"},
 		"There is no role Opps":                {"--role", "Opps"},
 		"is not registered":                    {"--issuer", c.provider.Issuer + "/"},
