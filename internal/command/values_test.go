@@ -144,7 +144,7 @@ func TestEmptyValuesInPastedCommands(t *testing.T) {
 
 	for _, args := range [][]string{
 		{"xks-proxy", "disable", "\r"},
-		{"xks-proxy", "disable", "–data", "proxy", ""},
+		{"xks-proxy", "disable", "--data\r", "proxy", ""},
 	} {
 		var output strings.Builder
 		env := cli.Env{Args: args, Stdout: &output, Stderr: &output, Getenv: func(string) string { return "" }}
