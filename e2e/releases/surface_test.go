@@ -68,7 +68,7 @@ func TestSurface(t *testing.T) {
 const releasedSurface = "testdata/surface-" + keywardtest.LastRelease + ".txt"
 
 // removedOnPurpose has the lines of releasedSurface for which the changelog gives an upgrade step.
-var removedOnPurpose = []string{}
+var removedOnPurpose = []string{"flag demo: --data="}
 
 // surface collects the lines of the current version.
 type surface struct {
