@@ -77,7 +77,7 @@ func TestEndsWhileReceivingSnapshot(t *testing.T) {
 	defer leader.Close()
 	request := &raft.InstallSnapshotRequest{
 		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}, SnapshotVersion: raft.SnapshotVersionMax,
-		Term: 1000, Size: 1, Configuration: raft.EncodeConfiguration(raft.Configuration{}),
+		Term: 1000, LastLogIndex: 1000, Size: 1, Configuration: raft.EncodeConfiguration(raft.Configuration{}),
 	}
 	snapshot, rest := io.Pipe()
 	defer rest.Close()

@@ -30,7 +30,8 @@ func (g *group) serveInbox() {
 			return
 		}
 
-		if err := g.checkLastIndex(); err != nil {
+		// If the group has ended, Raft may be in the middle of the request.
+		if err := g.checkLastIndex(); err != nil && g.ctx.Err() == nil {
 			_ = g.node.fail(err) // returns its argument
 			return
 		}
