@@ -36,7 +36,7 @@ func TestStalledHsm(t *testing.T) {
 
 	var victim keywardtest.HSM
 	var report diagnosis.KeyStore
-	wait.Within(t, 3*time.Minute, "the finding", func() bool {
+	wait.Within(t, 2*time.Minute, "the finding", func() bool {
 		// A leader that cannot write exits instead, and then it is another HSM's turn.
 		if hsms := i.HSMs(); len(hsms) == 2 && !slices.Contains(hsms, victim) {
 			victim = hsms[slices.IndexFunc(hsms, func(h keywardtest.HSM) bool { return h.ID != victim.ID })]
@@ -53,7 +53,7 @@ func TestStalledHsm(t *testing.T) {
 		t.Fatalf("%s has stalled, but the doctor reports %+v", victim.ID, report)
 	}
 
-	i.Shell(t.TempDir(), restart, "")
+	i.Shell(t.TempDir(), "fails keyward admin ready --hsms\n"+restart, "")
 	exampletest.AwaitBothHSMs(t, i)
 	wait.Success(t, time.Minute, "a new key", createKey)
 }

@@ -40,9 +40,9 @@ func (c *chain) stalledHsms() (all []found) {
 func (c *chain) restartHsm(h hsmtypes.Hsm) Step {
 	id := aws.ToString(h.HsmId)
 
-	where := "on keyward's host"
+	where := "as root on keyward's host"
 	if m := c.machineOf(h); m != nil {
-		where = "on " + m.Name + " (on Kubernetes, delete that pod)"
+		where = "as root on " + m.Name + " (on Kubernetes, delete that pod)"
 	}
 
 	// The pattern does not match itself, so it spares the shell that runs the command.
@@ -51,7 +51,6 @@ func (c *chain) restartHsm(h hsmtypes.Hsm) Step {
 		Purpose: fmt.Sprintf("Restart %s by killing its process %s. keyward starts it again with all its keys. "+
 			"If it stalls again, its hsm.log shows the cause, such as a full disk.", id, where),
 		Command: terminal.Command("pkill", "-KILL", "-f", process),
-		Waits:   true,
 	}
 }
 

@@ -38,7 +38,8 @@ func TestStalledHsmIsRestartedFirst(t *testing.T) {
 		}
 
 		resets := func(s diagnosis.Step) bool { return strings.Contains(s.Purpose+s.Command, "reset-password") }
-		if !strings.HasPrefix(k.Repair[0].Command, "pkill") || slices.ContainsFunc(k.Repair, resets) {
+		first := k.Repair[0] // with Waits, the doctor and the console would not ask anybody to run it
+		if !strings.HasPrefix(first.Command, "pkill") || first.Waits || slices.ContainsFunc(k.Repair, resets) {
 			t.Errorf("%s: the repair is %+v", name, k.Repair)
 		}
 

@@ -48,7 +48,7 @@ func (s situation) excludeOne(next *Cluster) string {
 
 func (s situation) fence(next *Cluster, h *Hsm, message string) {
 	s.exclude(next, h)
-	if h.State == types.HsmStateActive || h.StateMessage == MessageStalled {
+	if h.State == types.HsmStateActive || h.Stalled() {
 		_ = h.enter(types.HsmStateDegraded, message) // always a valid transition
 	}
 }
@@ -171,7 +171,7 @@ func (c *Cluster) takeOver(successor *Hsm) {
 	for i := range c.Hsms {
 		if m := &c.Hsms[i]; m.Member && m != successor {
 			m.InStep = false
-			if m.State == types.HsmStateActive {
+			if m.State == types.HsmStateActive || m.Stalled() {
 				_ = m.enter(types.HsmStateDegraded, messageRejoining) // always a valid transition
 			}
 		}

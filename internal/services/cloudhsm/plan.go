@@ -260,7 +260,7 @@ func (s situation) failureMessage(h *Hsm) string {
 		return "" // not made yet
 	case s.health[h.ID].FolderGone, s.lost(h):
 		return MessageStorageGone
-	case h.Member && h.State == types.HsmStateActive && s.unresponsive(h):
+	case h.Member && (h.State == types.HsmStateActive || h.Stalled()) && s.unresponsive(h):
 		if s.health[h.ID].DataLost {
 			return messageLoss
 		}
@@ -311,15 +311,20 @@ func (s situation) detectActivation(next *Cluster) string {
 	return "the cluster is activated"
 }
 
-// liveInStep returns a live member in step other than except, or nil.
-func (s situation) liveInStep(except string) *Hsm {
+// liveInStep returns a live member in step other than except, or nil. It prefers one that has not
+// stalled, because such an HSM may be unable to make backups.
+func (s situation) liveInStep(except string) (found *Hsm) {
 	for i := range s.cluster.Hsms {
 		h := &s.cluster.Hsms[i]
-		if h.ID != except && h.Member && h.InStep && s.live(h) {
+		if h.ID == except || !h.Member || !h.InStep || !s.live(h) {
+			continue
+		}
+		if !h.Stalled() && !s.stalled(h) {
 			return h
 		}
+		found = cmp.Or(found, h)
 	}
-	return nil
+	return found
 }
 
 // live reports whether the HSM answers and is the recorded incarnation.

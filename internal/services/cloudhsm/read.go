@@ -69,7 +69,7 @@ func (s *Service) NotInStep(ctx context.Context) (waiting []string, err error) {
 	}
 	for _, c := range all {
 		for _, h := range c.Hsms {
-			if !h.InStep || !s.servesClients(c, h) {
+			if !h.InStep || h.Stalled() || !s.servesClients(c, h) {
 				waiting = append(waiting, h.ID)
 			}
 		}

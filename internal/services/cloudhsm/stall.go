@@ -8,6 +8,9 @@ import (
 // MessageStalled is the StateMessage of an HSM that responds, but applies no more changes.
 const MessageStalled = "The HSM has stopped applying its cluster's changes."
 
+// Stalled reports whether the HSM is recorded as stalled. It is still a member in step.
+func (h *Hsm) Stalled() bool { return h.StateMessage == MessageStalled }
+
 // stallTime is how long an HSM may stay behind without advancing. Its reports can be two seconds
 // old, and after failed requests, its leader waits for up to ten seconds before the next one.
 const stallTime = 15 * time.Second
@@ -63,5 +66,5 @@ func (s situation) isBehind(h *Hsm) bool {
 // ends that, and neither its restart nor a new keeper does.
 func (s situation) stalled(h *Hsm) bool {
 	current, lags := s.lags[h.ID]
-	return lags && (h.StateMessage == MessageStalled || s.now.Sub(current.since) > stallTime)
+	return lags && (h.Stalled() || s.now.Sub(current.since) > stallTime)
 }

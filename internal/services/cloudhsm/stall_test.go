@@ -23,8 +23,7 @@ func TestStalledHsm(t *testing.T) {
 		degrade  = "record ACTIVE 7 a:ACTIVE+ b:DEGRADED+"
 		activate = "record ACTIVE 7 a:ACTIVE+ b:ACTIVE+"
 	)
-	active, stalled := member("b"), member("b")
-	stalled.State, stalled.StateMessage = types.HsmStateDegraded, MessageStalled
+	active, stalled := member("b"), stalledMember("b")
 
 	// Each case has two looks at a cluster. At the first, a has applied 20 entries, and b has 10.
 	for name, c := range map[string]struct {
@@ -62,12 +61,36 @@ func TestStalledHsm(t *testing.T) {
 	}
 }
 
-func TestFencedHsmIsNoLongerStalled(t *testing.T) {
-	b := member("b")
-	b.State, b.StateMessage = types.HsmStateDegraded, MessageStalled
+func stalledMember(id string) Hsm {
+	h := member(id)
+	h.State, h.StateMessage = types.HsmStateDegraded, MessageStalled
+	return h
+}
 
-	next, _ := at(serves, member("a"), b).with("b", dead(time.Minute)).decide()
-	if h := next.hsm("b"); h.Member || h.StateMessage == MessageStalled {
-		t.Errorf("the HSM is recorded as %+v", h)
+// The doctor would advise killing a process that is dead, or that is joining its cluster again.
+func TestOtherFailuresReplaceTheStall(t *testing.T) {
+	a, b := member("a"), stalledMember("b")
+
+	for name, s := range map[string]*situation{
+		"fenced":     at(serves, a, b).with("b", dead(time.Minute)),
+		"all down":   at(serves, b, a).with("a", dead(time.Minute)).with("b", dead(time.Minute)),
+		"taken over": at(serves, a, b).with("a", unled(time.Minute)).with("b", unled(time.Minute)),
+	} {
+		next, _ := s.decide()
+		if next == nil || next.hsm("b").Stalled() || next.hsm("b").State != types.HsmStateDegraded {
+			t.Errorf("%s: the cluster is recorded as %+v", name, next)
+		}
+	}
+}
+
+func TestHealthyHsmIsPreferred(t *testing.T) {
+	s := at(serves, stalledMember("a"), member("b")).with("b", applied(1))
+	s.lags = s.findLags(nil)
+
+	if h := s.liveInStep(""); h.ID != "b" {
+		t.Errorf("%s is chosen", h.ID)
+	}
+	if h := s.liveInStep("b"); h == nil {
+		t.Error("the stalled HSM does not count as a copy of the acknowledged changes")
 	}
 }

@@ -138,7 +138,7 @@ func (v *view) replicas(c *cloudhsm.Cluster, self string) (all []replica) {
 
 		health := v.hsms[h.ID]
 		serves := health.Live && health.MachineFault == "" && (health.Status.Activated || !c.Serving())
-		one := replica{id: h.ID, own: p.Host == self, hostUp: v.ready(p.Host), working: h.InStep && serves}
+		one := replica{id: h.ID, own: p.Host == self, hostUp: v.ready(p.Host), working: h.InStep && !h.Stalled() && serves}
 		if report := v.report(p); report != nil {
 			one.address = report.Entry.Listens[hsmproto.PeerPort]
 		}
