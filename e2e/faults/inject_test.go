@@ -49,6 +49,9 @@ func (r *run) inject(ctx context.Context, s step) {
 	if s.active {
 		r.injured.turned = r.awaitActive(ctx)
 	}
+	if s.idle && r.restorer != nil {
+		defer r.restorer.restoreWhileIdle(ctx)()
+	}
 	<-time.After(s.delay) // not a wait for anything: the schedule sets the time of the fault
 	r.faults++
 	r.history.add(faultSubject, "%v", s)

@@ -98,6 +98,20 @@ func (a *restorer) deleteAndRestore(ctx context.Context) {
 	}
 }
 
+// restoreWhileIdle stops the load until resume is called, so that the HSMs' logs stay empty. With
+// three HSMs, the leader then keeps its majority if a follower misses the first new entry.
+func (a *restorer) restoreWhileIdle(ctx context.Context) (resume func()) {
+	r := a.run
+	r.most = maxHSMs // deleting a surplus HSM could hide that it has stalled
+	if cluster, err := r.describe(ctx); err == nil && len(active(cluster)) <= minHSMs && r.add(ctx) != "" {
+		r.awaitActive(ctx)
+	}
+
+	r.load.Lock()
+	a.deleteAndRestore(ctx)
+	return r.load.Unlock
+}
+
 func (a *restorer) delete(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, hsmTime)
 	defer cancel()

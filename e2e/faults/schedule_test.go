@@ -60,13 +60,14 @@ var weights = []struct {
 	{restart, [...]int{3, 2, 2, 15}},
 	{toggleStore, [...]int{5, 4, 2, 0}},
 	{loseOthers, [...]int{5, 12, 52, 0}},
-	{damage, [...]int{5, 1, 1, 0}},
+	{damage, [...]int{5, 1, 1, 0}}, // stops the load itself, so it cannot be idle
 }
 
 // step is one fault of the schedule.
 type step struct {
 	kind   kind
 	active bool            // first wait until an HSM becomes ACTIVE
+	idle   bool            // first stop the load, and restore a key on at least three HSMs
 	delay  time.Duration   // time until the fault, after that or after the previous step
 	hsm    int             // chooses one of the existing HSMs
 	length time.Duration   // duration of a hang, or time between the two calls of a replacement
@@ -79,6 +80,9 @@ func (s step) String() string {
 	fmt.Fprintf(&b, "%v later", s.delay)
 	if s.active {
 		b.WriteString(" than an HSM turns ACTIVE")
+	}
+	if s.idle {
+		b.WriteString(" than a restore without load")
 	}
 	fmt.Fprintf(&b, ": %s #%d", s.kind, s.hsm)
 	if s.length > 0 {
@@ -115,6 +119,9 @@ func (s *schedule) round() round {
 		if len(steps) > 0 && steps[len(steps)-1].activates() && s.random.IntN(3) > 0 {
 			now, next.active, next.delay = joined, true, s.between(time.Millisecond, 250*time.Millisecond)
 		}
+		if now == restored && s.random.IntN(3) > 0 {
+			next.idle, next.delay = true, snapshotTime
+		}
 		switch next.kind = s.kind(now); next.kind {
 		case hang:
 			next.length = s.between(200*time.Millisecond, 10*time.Second)
@@ -141,10 +148,11 @@ func (s *schedule) round() round {
 var continues = [moments]int{quiet: 4, changing: 8, restored: 10}
 
 const (
-	maxSteps    = 5               // maximum number of faults in a round
-	requestTime = 2 * time.Second // time until a leader repeats a request
-	fenceTime   = 3 * time.Second // time until a cluster excludes an HSM that hangs
-	joinTime    = time.Second     // minimum time that a new HSM needs to become ACTIVE
+	maxSteps     = 5                       // maximum number of faults in a round
+	snapshotTime = 1500 * time.Millisecond // time until the HSMs have emptied their logs after a restore
+	requestTime  = 2 * time.Second         // time until a leader repeats a request
+	fenceTime    = 3 * time.Second         // time until a cluster excludes an HSM that hangs
+	joinTime     = time.Second             // minimum time that a new HSM needs to become ACTIVE
 )
 
 // activates reports whether an HSM should become ACTIVE after the step.
