@@ -56,7 +56,7 @@ func (p *process) edit(change func(*storage)) {
 	t.Helper()
 
 	n := p.open()
-	defer n.audit.close()
+	defer func() { must.Do(t, n.audit.close()) }()
 	g := n.replicate(t)
 	must.Do(t, g.raft.Shutdown().Error())
 
@@ -207,9 +207,9 @@ func TestFollowerAcceptsRepeatedRequests(t *testing.T) {
 			}
 
 			n := p.open()
-			defer n.audit.close()
+			defer func() { must.Do(t, n.audit.close()) }()
 			g := n.replicate(t)
-			defer g.close()
+			defer func() { must.Do(t, g.close()) }()
 			repeatRequests(t, g)
 		})
 	}
@@ -253,7 +253,7 @@ func repeatRequests(t *testing.T, g *group) {
 	must.Do(t, err)
 	snapshot, content, err := g.storage.snapshots.Open(snapshots[0].ID)
 	must.Do(t, err)
-	defer content.Close()
+	defer func() { must.Do(t, content.Close()) }()
 
 	entries := &raft.AppendEntriesRequest{
 		RPCHeader: header, Term: term, PrevLogEntry: snapshot.Index, PrevLogTerm: snapshot.Term,
