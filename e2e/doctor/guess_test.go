@@ -78,7 +78,11 @@ func earlierServer(t *testing.T, i *keywardtest.Installation) string {
 		r.Header.Set("Content-Length", strconv.Itoa(len(text)))
 		return err
 	}
-	proxy := httptest.NewServer(forward)
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		// Otherwise the response closes the request's body, which can cut off the response itself.
+		_ = http.NewResponseController(w).EnableFullDuplex()
+		forward.ServeHTTP(w, r)
+	}))
 	t.Cleanup(proxy.Close)
 	return proxy.URL
 }
