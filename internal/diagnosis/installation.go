@@ -24,6 +24,7 @@ type InstallationFacts struct {
 
 	Exposure    Exposure
 	ClockOffset time.Duration // how far the installation's clock is ahead of Now
+	Rollout     *Rollout      // nil unless a rolling upgrade is unfinished
 }
 
 // Process is what a server has found out about itself. Nodes store it as JSON.
@@ -144,6 +145,9 @@ func ExamineInstallation(f InstallationFacts) (all []Check) {
 	}
 	if f.Damage != nil {
 		all = append(all, f.checkDamage())
+	}
+	if f.Rollout != nil {
+		all = append(all, f.Rollout.check())
 	}
 	all = append(all, f.checkContinuousBackups()...)
 	all = append(all, f.checkProofs()...)

@@ -128,6 +128,7 @@ func (f found) manual(c *chain) string {
 var CheckManuals = map[string]string{
 	CheckStart:       "docs/operations/seals.md#recovery",
 	CheckUpgrade:     "docs/operations/upgrading.md#if-the-upgrade-stops",
+	CheckRollout:     "docs/operations/upgrading.md#rolling-upgrade",
 	CheckBackup:      "docs/operations/backup.md#make-backups",
 	CheckExposure:    manualContinuousBackups,
 	CheckCertificate: "docs/operations/tls.md",

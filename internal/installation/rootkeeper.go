@@ -64,8 +64,6 @@ func (k *RootKeeper) Rotate(ctx context.Context, adopt bool) (*rootkey.Seals, er
 		rootkey.ErrNoPublicKey: "Repeat the command with each of these seals (--seal-key, --seal-passphrase-file or --seal), or remove them.",
 		rootkey.ErrSealRemoved: "Restart keyward with one of its seals, and try again.",
 		rootkey.ErrLacksSecret: "Run keyward admin restore-root-key, or restart the nodes after a restore of their database.",
-		ErrEarlierNodes:        "Upgrade all nodes, and try again.",
-		ErrUnprovingNodes:      "Upgrade all nodes, and try again.",
 		ErrUnsealedNodes:       "Restart it with one of the seals, and try again.",
 	} {
 		if errors.Is(err, cause) {

@@ -1,7 +1,6 @@
 package installation
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,13 +19,8 @@ import (
 //
 // With proofs of records, ContinueRotation then repeats all steps as a second round (rootkey/proof.go).
 
-// Errors of RotateRootKey.
-var (
-	ErrEarlierNodes   = errors.New("a node running an earlier release was active in the last 20 seconds")
-	ErrUnprovingNodes = errors.New("a node with version 0.5.0 or earlier is running, was running in the last minute, " +
-		"or may still be in its grace period")
-	ErrUnsealedNodes = errors.New("a running node was started with a seal that was removed")
-)
+// ErrUnsealedNodes is returned by RotateRootKey.
+var ErrUnsealedNodes = errors.New("a running node was started with a seal that was removed")
 
 // useRootKey connects the open database and the root key.
 func (i *Installation) useRootKey(ctx context.Context) error {
@@ -79,13 +73,6 @@ func (i *Installation) CurrentSeals(ctx context.Context) (*rootkey.Seals, error)
 // RotateRootKey stores a new secret, even if an earlier rotation is unfinished: a seal that was removed since then opens the secret of that one.
 // It returns the seals that open the new secret. With adopt, the rotation proves all records as they are, unless proofs are demanded already.
 func (i *Installation) RotateRootKey(ctx context.Context, adopt bool) (*rootkey.Seals, error) {
-	if i.Node != nil { // the HSMs of 0.4.0 accept any copy of the installation, and its nodes accept rows under older secrets
-		if runs, err := i.Node.RunsWithoutSelfCheck(ctx); err != nil {
-			return nil, err
-		} else if runs {
-			return nil, ErrEarlierNodes
-		}
-	}
 	for {
 		if seals, err := i.addSecret(ctx, adopt); !errors.Is(err, fault.ErrConflict) {
 			return seals, err
@@ -134,19 +121,11 @@ func (i *Installation) requireNodesFollow(ctx context.Context, seals *rootkey.Se
 	for _, s := range seals.List() {
 		ids = append(ids, s.ID)
 	}
-	earlier, unsealed, err := i.Node.CannotRotate(ctx, ids)
-	switch {
-	case earlier > 0:
-		return ErrEarlierNodes
-	case unsealed > 0:
+	unsealed, err := i.Node.NodesWithOtherSeals(ctx, ids)
+	if unsealed > 0 {
 		return ErrUnsealedNodes
-	case err != nil || !seals.Adopting():
-		return err
 	}
-	if unproving, err := i.Node.MayWriteUnproved(ctx); err != nil || unproving {
-		return cmp.Or(err, ErrUnprovingNodes)
-	}
-	return nil
+	return err
 }
 
 // ContinueRotation finishes a rotation to the newest secret in seals, if one is in progress. Only one process may call it.

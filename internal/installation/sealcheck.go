@@ -155,6 +155,8 @@ func (i *Installation) Facts(ctx context.Context, all []diagnosis.Process) (f di
 	f = diagnosis.InstallationFacts{Processes: all, Now: time.Now(), NotAdopted: !i.DB.DemandsProofs()}
 	if i.Node == nil {
 		f.Data = absolute(string(i.Dir))
+	} else if f.Rollout, err = i.rollout(ctx); err != nil {
+		return f, err
 	}
 	if f.Backup, err = i.LastFile(ctx); fault.UnlessNoProof(err) != nil {
 		return f, err

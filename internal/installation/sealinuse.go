@@ -38,6 +38,6 @@ func (c Config) sealInUseByNodes(ctx context.Context, seals *rootkey.Seals, id i
 	if err != nil {
 		return false, err
 	}
-	_, users, err := node.CannotRotate(ctx, others)
+	users, err := node.NodesWithOtherSeals(ctx, others)
 	return users > 0, errors.Join(err, node.Close())
 }

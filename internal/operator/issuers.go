@@ -67,12 +67,6 @@ func (s *PeopleService) putIssuerAuthorities(ctx context.Context, c *operation.C
 		thumbprints = append(thumbprints, oidc.Thumbprint(certificate))
 	}
 	c.Event.Request.Add("thumbprints", thumbprints)
-	if earlier, err := s.EarlierNodes(ctx); err != nil {
-		return nil, err
-	} else if earlier && all != nil {
-		return nil, fault.New("ConflictException", "A node running an earlier release was active in the last 20 "+
-			"seconds, and would ignore the CA. Upgrade or stop it, and try again.")
-	}
 	return nil, s.Identity.Change(ctx, c.Event, func(tx identity.Tx) error {
 		p, err := findProvider(ctx, tx, c.Scope.Account, *in.ProviderId)
 		if err != nil {

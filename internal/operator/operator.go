@@ -110,8 +110,6 @@ type PeopleService struct {
 	SignIn      *sts.SignIn
 	Refusals    Refusals
 	Secrets     KnownSecrets
-	// EarlierNodes reports whether a node of a release up to 0.4.0 runs.
-	EarlierNodes func(context.Context) (bool, error)
 	// OpenSealProof decrypts OpenAccountSessionInput.SealProof, and returns the account that it is for.
 	OpenSealProof func(ctx context.Context, sealed []byte) (account string, err error)
 	reviews       review.Queue

@@ -55,7 +55,7 @@ type ListRevokedPeopleInput struct{}
 // ListRevokedPeopleOutput has the people whose tokens are refused, by name.
 type ListRevokedPeopleOutput struct {
 	People []RevokedPerson
-	// EarlierNodes is true while a node runs that knows neither revocations nor the rules for unverified addresses.
+	// EarlierNodes is always false. The command of 0.11.0 requires it.
 	EarlierNodes *bool
 }
 
@@ -126,9 +126,6 @@ func (s *PeopleService) revokeSessions(ctx context.Context, c *operation.Call, i
 		q.RoleID = role.ID
 		c.AddResource("AWS::IAM::Role", role.ARN())
 	}
-	if err := s.requireRevocations(ctx); err != nil {
-		return nil, err
-	}
 	r, err := s.SignIn.Revoke(ctx, c.Event, q)
 	if err != nil {
 		return nil, err
@@ -139,28 +136,14 @@ func (s *PeopleService) revokeSessions(ctx context.Context, c *operation.Call, i
 	}, nil
 }
 
-// requireRevocations returns an error if a node would accept revoked tokens.
-func (s *PeopleService) requireRevocations(ctx context.Context) error {
-	earlier, err := s.EarlierNodes(ctx)
-	if err == nil && earlier {
-		return fault.New("ConflictException", "Nothing was revoked: a node running an earlier release was active in "+
-			"the last 20 seconds, and would accept revoked tokens. Upgrade or stop it, and try again.")
-	}
-	return err
-}
-
 func (s *PeopleService) readmitPerson(ctx context.Context, c *operation.Call, in *ReadmitPersonInput) (*ReadmitPersonOutput, error) {
 	until, err := s.SignIn.Readmit(ctx, c.Event, c.Scope.Account, *in.Person)
 	return &ReadmitPersonOutput{&until}, err
 }
 
 func (s *PeopleService) listRevokedPeople(ctx context.Context, c *operation.Call, _ *ListRevokedPeopleInput) (*ListRevokedPeopleOutput, error) {
-	earlier, err := s.EarlierNodes(ctx)
-	if err != nil {
-		return nil, err
-	}
 	all, err := s.Identity.Barred(ctx, c.Scope.Account)
-	out := &ListRevokedPeopleOutput{People: []RevokedPerson{}, EarlierNodes: &earlier}
+	out := &ListRevokedPeopleOutput{People: []RevokedPerson{}, EarlierNodes: new(false)}
 	everywhere := "" // the last person who is revoked at all providers; this revocation comes first
 	for _, r := range all {
 		if r.Name == r.Person && r.Person != everywhere {

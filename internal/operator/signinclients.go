@@ -8,7 +8,6 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"keyward/internal/api/operation"
-	"keyward/internal/base/fault"
 	"keyward/internal/base/secret"
 	"keyward/internal/base/terminal"
 	"keyward/internal/diagnosis"
@@ -71,12 +70,6 @@ func (s *PeopleService) onSignInClient(ctx context.Context, c *operation.Call, i
 }
 
 func (s *PeopleService) putSignInClient(ctx context.Context, c *operation.Call, in *PutSignInClientInput) (*PutSignInClientOutput, error) {
-	if earlier, err := s.EarlierNodes(ctx); err != nil {
-		return nil, err
-	} else if earlier {
-		return nil, fault.New("ConflictException", "A node running an earlier release was active in the last 20 "+
-			"seconds, and would accept the provider's tokens from callers. Upgrade or stop it, and try again.")
-	}
 	r, err := s.SignIn.Register(ctx, c.Event, sts.Registration{
 		Issuer: *in.Issuer, URL: *in.Url, Client: *in.ClientId, Secret: secret.FromString(aws.ToString(in.ClientSecret)),
 	})

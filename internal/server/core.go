@@ -128,7 +128,6 @@ type kind interface {
 	// alone runs work that only one process may do, until the installation closes. Each kind of work has a name.
 	alone(name string, run func(context.Context))
 	orderAlone(ctx context.Context, order func(context.Context) error) error
-	earlierNodes(context.Context) (bool, error)
 	requireNoSilentNode(ctx context.Context, outcome string) error
 	// awaitClosed waits until no process of the installation serves calls. closing is the value of installation.ClosedSetting.
 	awaitClosed(ctx context.Context, closing string) error
@@ -225,7 +224,7 @@ func (i *core) openIdentity() {
 // openFleet runs HSMs on this machine. The caller sets the parts of c that only its command has.
 func (i *core) openFleet(c fleet.Config) (*fleet.Fleet, error) {
 	c.Settings, c.Backups, c.PlatformSecret = i.data.DB, i.data.DB.CloudHSM(), i.data.PlatformSecret
-	c.Closed, c.RequireRelease, c.Now, c.Log = i.isClosed, i.requireRelease, i.clock.Now, i.common.Log
+	c.Closed, c.Now, c.Log = i.isClosed, i.clock.Now, i.common.Log
 	processes, err := fleet.New(c)
 	if err == nil {
 		i.onClose(processes.Close)
@@ -339,7 +338,7 @@ func (i *core) operator(people *sts.SignIn) operation.Service {
 		},
 		HSMs: operator.HSMService{Records: i.data.DB, Clusters: i.clusters, Stores: i.stores, HSMs: i.hsms, Machines: i.machines, Restored: i.keysRestored},
 		People: operator.PeopleService{
-			FirstRegion: i.data.Home.Region, Identity: i.identity, SignIn: people, Refusals: i.refusals, Secrets: secrets, EarlierNodes: i.kind.earlierNodes,
+			FirstRegion: i.data.Home.Region, Identity: i.identity, SignIn: people, Refusals: i.refusals, Secrets: secrets,
 			OpenSealProof: i.data.OpenSealProof,
 		},
 		Trail: operator.TrailService{Trail: i.trail, SelfChecks: i.selfCheck, Serving: func() bool { return !i.stopping.Load() && !i.calls.IsClosed() }},
@@ -356,15 +355,6 @@ func (i *core) operator(people *sts.SignIn) operation.Service {
 		},
 	}
 	return operator.API(i.operators)
-}
-
-// requireRelease implements fleet.Config.RequireRelease. It waits for the end of an upgrade, during which earlier nodes may have to restart.
-func (i *core) requireRelease(ctx context.Context, release int) (bool, error) {
-	if earlier, err := i.kind.earlierNodes(ctx); earlier || err != nil {
-		return false, err
-	}
-	err := i.data.DB.RequireHSMRelease(ctx, release)
-	return err == nil, err
 }
 
 func (i *core) openHandler(context.Context) (err error) {

@@ -45,10 +45,7 @@ func (n *node) openHardware(ctx context.Context) error {
 	n.background(n.fleet.Follow)
 	n.openClusters(authority)
 	n.leased["clusters"] = n.withdrawFirst(n.leased["clusters"])
-	n.sharedStores = &keystore.Shared{
-		Fresh:        n.awaitFresh,
-		EarlierNodes: n.data.Node.EarlierNodes,
-	}
+	n.sharedStores = &keystore.Shared{Fresh: n.awaitFresh}
 	if n.config.OutageGrace > 0 {
 		n.sharedStores.Grace = storesGrace{n}
 	}

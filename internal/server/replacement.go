@@ -84,13 +84,6 @@ func (r *replacer) follow(ctx context.Context) error {
 
 // Replace implements operator.Replacer.
 func (r *replacer) Replace(ctx context.Context, event *audit.Event, withoutRotation bool) (*operator.ReplaceSecretsOutput, error) {
-	switch earlier, err := r.kind.earlierNodes(ctx); {
-	case err != nil:
-		return nil, err
-	case earlier: // it would go on signing digests with the old key
-		return nil, notReplaced("a node running an earlier release was active in the last 20 seconds. " +
-			"Upgrade all nodes, and try again.")
-	}
 	defer delay.Wake(r.changed) // after an error, the outcome may be unknown
 	out, err := r.store(ctx, event, withoutRotation)
 	if err != nil {

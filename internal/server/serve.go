@@ -171,14 +171,6 @@ func openNode(ctx context.Context, c NodeConfig) (_ *node, err error) {
 
 func (n *node) alone(name string, run func(context.Context)) { n.leased[name] = run }
 
-// earlierNodes reports whether a node of a release up to 0.4.0 runs.
-func (n *node) earlierNodes(ctx context.Context) (bool, error) {
-	if count, err := n.data.Node.EarlierNodes(ctx); err != nil || count > 0 { // before 0.4.0
-		return count > 0, err
-	}
-	return n.data.Node.RunsWithoutSelfCheck(ctx)
-}
-
 // startWork does the work of kind.alone whenever this node has its lease.
 func (n *node) startWork() {
 	ctx, cancel := context.WithCancel(context.Background())
@@ -202,8 +194,11 @@ func (n *node) openData(ctx context.Context) error {
 		return err
 	}
 	n.graces = n.data.Node
-	n.tidying = append(n.tidying, n.data.Node.Tidy)
-	return nil
+
+	// After a database outage, Tidy can remove older nodes just before they reconnect. In this order,
+	// they have until the next run to join again.
+	n.tidying = append(n.tidying, n.finishUpgrade, n.data.Node.Tidy)
+	return n.finishUpgrade(ctx)
 }
 
 func (n *node) openFiles(ctx context.Context) error {

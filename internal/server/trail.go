@@ -33,15 +33,14 @@ func (i *core) openTrail(ctx context.Context, dir string, shared bool) error {
 		},
 	})
 	i.onClose(func() error {
-		finish := i.trail.Deliver
 		if dir == "" || i.work.IsClosed() || i.horizon.Outvoted() {
-			finish = i.trail.FlushIndex
+			return nil
 		}
 
 		ctx, cancel := context.WithTimeout(context.Background(), lastDeliveryTimeout)
 		defer cancel()
-		if err := finish(ctx); err != nil { // the events are in the database
-			i.common.Log.Error("indexing or delivering the audit trail failed; the next start does the rest",
+		if err := i.trail.Deliver(ctx); err != nil { // the events are in the database
+			i.common.Log.Error("delivering the audit trail failed; the next start does the rest",
 				"error", err)
 		}
 		return nil

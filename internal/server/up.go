@@ -92,7 +92,6 @@ type standalone struct {
 // No other process has the database, so standalone implements kind without waiting for any.
 
 func (i *standalone) alone(_ string, run func(context.Context))           { i.background(run) }
-func (i *standalone) earlierNodes(context.Context) (bool, error)          { return false, nil }
 func (i *standalone) requireNoSilentNode(context.Context, string) error   { return nil }
 func (i *standalone) awaitClosed(ctx context.Context, _ string) error     { return i.closeHere(ctx) }
 func (i *standalone) awaitJournal(context.Context) error                  { return nil }

@@ -236,8 +236,6 @@ func (h *host) storeS3Config() (written []string, err error) {
 		return nil, err
 	}
 	defer clear(content)
-	content = bucket.WithoutRegionAlias(content) // for a rollback
-	defer clear(content)
 
 	stored, _ := os.ReadFile(s3ConfigFile) // an unreadable file is replaced
 	defer clear(stored)

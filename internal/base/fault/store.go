@@ -20,6 +20,10 @@ var (
 	ErrNoProof = fmt.Errorf("%w, or was changed by another program", ErrDamaged)
 )
 
+// ErrUpgradeUnfinished rejects a request that the nodes of the last release could not follow.
+var ErrUpgradeUnfinished = New("ConflictException", "The request was rejected because a rolling upgrade "+
+	"is not finished. Upgrade or stop the nodes that keyward doctor lists, and try again.")
+
 // UnlessNoProof returns nil for ErrNoProof, and other errors unchanged. It is for work that can go on without the record.
 func UnlessNoProof(err error) error {
 	if errors.Is(err, ErrNoProof) {

@@ -70,14 +70,6 @@ func (c *signInAdd) Run(ctx context.Context, env target.Env) error {
 	if err != nil {
 		return err
 	}
-	if c.Unverified != nil {
-		if out, err := revokedPeople(ctx, i); err != nil {
-			return err
-		} else if *out.EarlierNodes {
-			return errors.New("nothing was changed: a node is running an earlier release and would ignore " +
-				"--unverified-email; upgrade all nodes first")
-		}
-	}
 	s, err := account.Add(ctx, q)
 	if err != nil {
 		return err

@@ -1,9 +1,13 @@
 package cli
 
-import "runtime/debug"
+import (
+	"runtime/debug"
 
-// Release is the version that this source is, or will be, released as. CHANGELOG.md has it in its first heading.
-const Release = "0.12.0"
+	"keyward/internal/base/version"
+)
+
+// Release is version.Release.
+const Release = version.Release
 
 // builtAs and builtFrom are the version and the commit of a program that tools/release has linked.
 var builtAs, builtFrom string

@@ -179,7 +179,7 @@ func (c *Checker) beginRound(ctx context.Context) (int64, error) {
 
 // processes returns the results of all processes. Those from before the round are late.
 func (c *Checker) processes(ctx context.Context, round int64) (all []diagnosis.Process, err error) {
-	results := []*result{c.last.Load()}
+	results := []result{*c.last.Load()}
 	if c.Data.Node != nil {
 		text, err := c.Data.Node.SelfChecks(ctx)
 		if results = nil; err == nil {
@@ -191,8 +191,6 @@ func (c *Checker) processes(ctx context.Context, round int64) (all []diagnosis.P
 	}
 	for _, r := range results {
 		switch {
-		case r == nil:
-			all = append(all, diagnosis.Process{Node: "of an earlier release", SealCheck: diagnosis.SealCheck{Untried: "upgrade the node"}})
 		case r.Round < round:
 			all = append(all, diagnosis.Process{Node: r.Node, Late: true})
 		default:

@@ -7,25 +7,24 @@ import (
 
 func TestBatchTimer(t *testing.T) {
 	start := time.Now()
-	if !new(batchTimer).due(Deferred{Events: 1}, start) {
+	if !new(batchTimer).due(1, start) {
 		t.Error("the segments of the previous process are not due")
 	}
 
 	for name, c := range map[string]struct {
 		after    time.Duration
-		deferred Deferred
+		deferred int64
 		want     bool
 	}{
-		"growing":      {batchAge - time.Second, Deferred{Events: 2}, false},
-		"old":          {batchAge, Deferred{Events: 2}, true},
-		"idle":         {batchIdle, Deferred{Events: 1}, true},
-		"full":         {time.Second, Deferred{Events: batchEvents()}, true},
-		"earlier node": {time.Second, Deferred{Events: 2, EarlierNodes: true}, true},
-		"empty":        {batchAge, Deferred{EarlierNodes: true}, false},
+		"growing": {batchAge - time.Second, 2, false},
+		"old":     {batchAge, 2, true},
+		"idle":    {batchIdle, 1, true},
+		"full":    {time.Second, batchEvents(), true},
+		"empty":   {batchAge, 0, false},
 	} {
 		var batch batchTimer
-		batch.due(Deferred{}, start)
-		batch.due(Deferred{Events: 1}, start)
+		batch.due(0, start)
+		batch.due(1, start)
 
 		if got := batch.due(c.deferred, start.Add(c.after)); got != c.want {
 			t.Errorf("%s: due = %v", name, got)

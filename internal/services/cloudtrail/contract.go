@@ -50,8 +50,8 @@ type Store interface {
 	// View calls read with the present state of the segments.
 	View(ctx context.Context, read func(View) error) error
 
-	// Deferred describes the segments with a Summary. Search, KeyUses and DayTotal include them.
-	Deferred(ctx context.Context) (Deferred, error)
+	// Deferred counts the events of segments with a Summary. Search, KeyUses and DayTotal include them.
+	Deferred(ctx context.Context) (int64, error)
 	// IndexDeferred moves all summaries into the index, in many transactions. It may be interrupted
 	// between any two, and readers get the same results throughout.
 	IndexDeferred(ctx context.Context) error
@@ -181,12 +181,6 @@ type Search struct {
 	// InSummary, unless it is empty, also selects the deferred segments of Scope whose summary contains it.
 	InSummary []byte
 	Scope     arn.Scope
-}
-
-// Deferred describes the segments whose indexing is deferred.
-type Deferred struct {
-	Events       int64
-	EarlierNodes bool // a node of a release that does not read summaries uses the database
 }
 
 // Undigested describes the log files of a scope that are in no digest. The times are zero if there are none.

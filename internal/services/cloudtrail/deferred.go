@@ -70,7 +70,7 @@ func (s *Service) mayDefer(ctx context.Context) bool {
 	}
 
 	deferred, err := s.config.Store.Deferred(ctx)
-	return err == nil && !deferred.EarlierNodes && deferred.Events < maxDeferred()
+	return err == nil && deferred < maxDeferred()
 }
 
 // gathering reports whether the background should skip a round after it has deferred segments.
@@ -115,21 +115,20 @@ type batchTimer struct {
 
 func (b *batchTimer) restart(now time.Time) { *b = batchTimer{began: now, grew: now} }
 
-func (b *batchTimer) due(deferred Deferred, now time.Time) bool {
-	if deferred.Events == 0 {
+func (b *batchTimer) due(deferred int64, now time.Time) bool {
+	if deferred == 0 {
 		b.restart(now)
 		return false
 	}
-	if deferred.Events != b.events {
-		b.events, b.grew = deferred.Events, now
+	if deferred != b.events {
+		b.events, b.grew = deferred, now
 	}
 
-	return deferred.EarlierNodes || deferred.Events >= batchEvents() ||
+	return deferred >= batchEvents() ||
 		now.Sub(b.began) >= batchAge || now.Sub(b.grew) >= batchIdle
 }
 
-// FlushIndex indexes all deferred segments. A process calls it before it exits, because
-// the next one may be of a release that does not read summaries.
+// FlushIndex indexes all deferred segments.
 func (s *Service) FlushIndex(ctx context.Context) error {
 	if err := s.config.Store.IndexDeferred(ctx); err != nil {
 		return fmt.Errorf("cloudtrail: indexing events: %w", err)

@@ -59,8 +59,7 @@ type Config struct {
 	Regions func(ctx context.Context, caller arn.Scope) ([]string, error)
 	// Shared is set if other processes have the same Store. Then Dir also gets the files that they deliver.
 	Shared bool
-	// DeferIndexing requires that some process calls RunIndexing, and that this one calls FlushIndex
-	// before it exits.
+	// DeferIndexing requires that some process calls RunIndexing.
 	DeferIndexing bool
 	// Days is how many days with files stay in Dir, besides the present one. Older files are removed; see removal.go. 0 keeps all.
 	Days int

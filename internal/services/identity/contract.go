@@ -315,9 +315,6 @@ type Tx interface {
 	UpdatePolicy(*ManagedPolicy) error
 	UpdateProvider(*Provider) error
 	UpdateInstanceProfile(*InstanceProfile) error
-	// UpdateRegistration is UpdateProvider after a change of Registration or SealedSecret. Releases that know neither can no longer open the
-	// database.
-	UpdateRegistration(*Provider) error
 	// UpdateAccessKey replaces a key that the transaction has read.
 	UpdateAccessKey(*AccessKey) error
 	// The Delete methods return fault.ErrConflict if the record has changed or is missing.

@@ -113,9 +113,6 @@ func (t tracked) DeletePolicy(p *ManagedPolicy) error { return t.changing(p.ARN(
 func (t tracked) InsertProvider(p *Provider) error    { return t.changing(p.ARN()).InsertProvider(p) }
 func (t tracked) UpdateProvider(p *Provider) error    { return t.changing(p.ARN()).UpdateProvider(p) }
 func (t tracked) DeleteProvider(p *Provider) error    { return t.changing(p.ARN()).DeleteProvider(p) }
-func (t tracked) UpdateRegistration(p *Provider) error {
-	return t.changing(p.ARN()).UpdateRegistration(p)
-}
 func (t tracked) InsertAccessKey(k *AccessKey) error {
 	return t.changing(k.AccessKeyID).InsertAccessKey(k)
 }

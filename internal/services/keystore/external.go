@@ -157,9 +157,6 @@ func (m *Manager) createExternal(ctx context.Context, call *operation.Call, in *
 	if err == nil && id == fresh.ID {
 		err = m.probe(ctx, call, fresh, &p)
 	}
-	if err == nil && id == fresh.ID {
-		err = m.requireCurrentNodes(ctx) // last, because a node may start while the proxy is asked
-	}
 	if err != nil {
 		return "", err
 	}
@@ -197,18 +194,6 @@ func (m *Manager) admitExternal(stores []*Record, fresh *Record, p *proxyMembers
 		return "", tooMany(m.maximum, len(stores))
 	}
 	return fresh.ID, checkUnique(stores, fresh)
-}
-
-// requireCurrentNodes refuses while a node of an earlier release runs. It would take an external key store for that of a cluster.
-func (m *Manager) requireCurrentNodes(ctx context.Context) error {
-	if m.shared == nil {
-		return nil
-	}
-	n, err := m.shared.EarlierNodes(ctx)
-	if err == nil && n > 0 {
-		return errEarlierNodes
-	}
-	return err
 }
 
 func (m *Manager) updateExternal(ctx context.Context, call *operation.Call, in *kms.UpdateCustomKeyStoreInput) error {

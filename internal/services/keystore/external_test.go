@@ -311,9 +311,6 @@ func TestOperationsOnAnExternalStore(t *testing.T) {
 	if e := o.describe(o.id); e.CloudHsmClusterId != nil || e.TrustAnchorCertificate != nil || *e.XksProxyConfiguration.AccessKeyId != xkstest.AccessKeyID {
 		t.Errorf("described as %+v", e)
 	}
-	if oldest, err := o.db.Setting(t.Context(), "oldest schema"); string(oldest) != "35" {
-		t.Errorf("earlier releases are not kept out: %s, %v", oldest, err)
-	}
 	for want, edit := range map[string]func(*awskms.CreateCustomKeyStoreInput){
 		"CustomKeyStoreNameInUseException": func(in *awskms.CreateCustomKeyStoreInput) { in.CustomKeyStoreName = aws.String("Outside") },
 		"XksProxyUriInUseException": func(in *awskms.CreateCustomKeyStoreInput) {

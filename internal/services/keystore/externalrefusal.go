@@ -19,8 +19,6 @@ var (
 	errNoEndpointService = fault.New("XksProxyVpcEndpointServiceNotFoundException",
 		"The request was rejected because KMS could not find the specified VPC endpoint service. This installation has no VPC endpoint services. "+
 			"Use PUBLIC_ENDPOINT, and for a proxy at a private address, start keyward with --xks-route.")
-	errEarlierNodes = fault.New("UnsupportedOperationException",
-		"The request was rejected because a node runs an earlier release of keyward, which cannot use external key stores. Upgrade all nodes first.")
 	errKeyReplaced = fault.New("KMSInvalidStateException", "%s", textReplaced)
 	errNoRandom    = fault.New("UnsupportedOperationException", "GenerateRandom is not supported in an external key store.")
 )

@@ -18,8 +18,6 @@ import (
 type Shared struct {
 	// Fresh returns nil if this process has seen all changes that were completed before the call.
 	Fresh func(context.Context) error
-	// EarlierNodes counts the processes of releases that do not know external key stores.
-	EarlierNodes func(context.Context) (int, error)
 	// Grace is nil if the process serves no calls without the database.
 	Grace Grace
 }

@@ -14,9 +14,6 @@ func (s *Service) Forget(kind, ref string) bool {
 		s.Life.Wake()
 		return true
 	}
-	if kind == life.ReturnKind {
-		return true
-	}
 	k, ok := s.records.Forget(kind, ref)
 	if k != nil {
 		s.standard.ForgetKey(k) // the change may have deleted material

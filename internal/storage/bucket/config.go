@@ -192,24 +192,3 @@ func (c *config) redact(text string) string {
 	}
 	return strings.ReplaceAll(text, string(c.sessionToken.Expose()), c.sessionToken.String())
 }
-
-var regionAlias = regexp.MustCompile(`(?m)^[ \t]*(export\s+)?AWS_DEFAULT_REGION\b`)
-
-// WithoutRegionAlias returns an equivalent configuration file without AWS_DEFAULT_REGION, which
-// version 0.8.0 rejects.
-func WithoutRegionAlias(content []byte) []byte {
-	settings, err := parseSettings(secret.New(content))
-	if _, found := settings["AWS_DEFAULT_REGION"]; err != nil || !found {
-		return content
-	}
-
-	replacement := "${1}AWS_REGION"
-	if settings["AWS_REGION"] != "" {
-		replacement = "# $0"
-	} else if _, empty := settings["AWS_REGION"]; empty {
-		return content
-	}
-
-	text, _ := usertext.Decode(content) // parseSettings has decoded it
-	return regionAlias.ReplaceAll([]byte(usertext.Plain(string(text))), []byte(replacement))
-}

@@ -97,19 +97,3 @@ func FuzzSettings(f *testing.F) {
 		}
 	})
 }
-
-func TestWithoutRegionAlias(t *testing.T) {
-	for _, regions := range []string{
-		"AWS_REGION=eu-west-1\n",
-		"AWS_DEFAULT_REGION=eu-west-1\n",
-		"  export AWS_DEFAULT_REGION = 'eu-west-1' # Ireland\r\n",
-		"AWS_DEFAULT_REGION=us-west-2\nAWS_REGION=eu-west-1\n",
-	} {
-		stored := WithoutRegionAlias([]byte("\ufeff" + regions + keys))
-
-		settings := must.Value(parseSettings(secret.New(stored)))(t)
-		if len(settings) != 3 || settings["AWS_REGION"] != "eu-west-1" {
-			t.Errorf("%q became %q", regions, stored)
-		}
-	}
-}

@@ -20,7 +20,8 @@ type Source struct {
 	Nodes bool // the installation is that of `keyward serve`
 }
 
-// ErrOtherRelease is returned by Copy for a database with another schema than this program's.
+// ErrOtherRelease is returned by Copy if the schema is newer than this release's, or older than the
+// last release's.
 var ErrOtherRelease = errors.New("another version of keyward uses the database")
 
 // Copy writes a consistent copy to a new SQLite file. It leaves out damaged events, those before since, and the
@@ -157,10 +158,16 @@ func (s Source) HasCredentials(ctx context.Context, id string) (has bool, err er
 	return has, err
 }
 
-// copy calls table with each table of a new SQLite file. table adds to damage.
+// copy calls table with each table of a new SQLite file. table adds to damage. The file has the
+// database's version, so that the last release can restore it if that release is still running.
 func (s Source) copy(ctx context.Context, to string, damage *salvage.Damage, table func(tx *sql.Tx, copied *sql.DB, t sqlite.Table) error) error {
 	return s.read(ctx, func(tx *sql.Tx) error {
-		return sqlite.Create(ctx, to, func(copied *sql.DB) error {
+		version, err := schemaVersion(ctx, tx)
+		if err != nil {
+			return err
+		}
+
+		return sqlite.Create(ctx, to, version, func(copied *sql.DB) error {
 			tables, err := sqlite.Tables(ctx, copied)
 			if err != nil {
 				return err
@@ -178,9 +185,6 @@ func (s Source) copy(ctx context.Context, to string, damage *salvage.Damage, tab
 				if _, err := copied.ExecContext(ctx, statement); err != nil {
 					return err
 				}
-			}
-			if err := keepOutEarlierReleases(ctx, copied, &sqlite.Dialect); err != nil {
-				return err
 			}
 			return copyNumbers(ctx, tx, copied, tables)
 		})
@@ -215,11 +219,11 @@ func (s Source) transact(ctx context.Context, options *sql.TxOptions, do func(*s
 			return fmt.Errorf("reading the database: %w", err)
 		}
 	}
-	var version int64
-	if err := tx.QueryRowContext(ctx, `SELECT max(version_id) FROM goose_db_version`).Scan(&version); err != nil {
-		return fmt.Errorf("reading the database's schema: %w", err)
+	version, err := schemaVersion(ctx, tx)
+	if err != nil {
+		return err
 	}
-	if version != newestMigration() {
+	if version < sqlstore.LastReleaseSchema || version > newestMigration {
 		return ErrOtherRelease
 	}
 	if err := do(tx); err != nil || options.ReadOnly {

@@ -55,6 +55,9 @@ func TestThereAndBack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if !must(node.UpgradeFinished(t.Context())) {
+		t.Error("the restored database admits the last release")
+	}
 	if work, err := node.Leases().Take(t.Context(), []string{"keys"}); err != nil || len(work) != 1 {
 		t.Errorf("a node cannot do background work: %v, %v", work, err)
 	}
@@ -67,43 +70,12 @@ func TestThereAndBack(t *testing.T) {
 	}
 	defer func() { _ = conn.Close(t.Context()) }()
 	compareColumns(t, conn, original)
-	var oldest []byte
-	if err := conn.QueryRow(t.Context(), `SELECT value FROM setting WHERE name = 'oldest schema'`).Scan(&oldest); err != nil || string(oldest) != "30" {
-		t.Errorf("releases without registrations are not kept out: %s, %v", oldest, err)
+	if oldest := must(sqlite.ReadSetting(t.Context(), back, "oldest schema")); string(oldest) != fmt.Sprint(newestMigration) {
+		t.Errorf("the copy admits releases from schema %s on", oldest)
 	}
 	var next int64
 	if err := conn.QueryRow(t.Context(), `INSERT INTO audit_batch (events, after) VALUES ('', 0) RETURNING seq`).Scan(&next); err != nil || next != 10 {
 		t.Errorf("the next row has the number %d, %v", next, err)
-	}
-}
-
-func TestCopyAdmitsTheReleasesThatKnowItsData(t *testing.T) {
-	const plain = `UPDATE iam_provider SET registration = 'null'; DELETE FROM iam_revocation; UPDATE key_store SET proxy = 'null'`
-	with := func(setting string) string {
-		return plain + `; INSERT INTO setting (name, value) VALUES ('` + setting + `', CAST('{}' AS BLOB))`
-	}
-	for change, want := range map[string]string{
-		`UPDATE iam_provider SET registration = 'null'`:                             "38",
-		`UPDATE iam_provider SET registration = 'null'; DELETE FROM iam_revocation`: "35",
-		with(sqlstore.HSMs05Setting):                                                "38", with(sqlstore.HSMs04Setting): "35", with(sqlstore.RotationSetting): "35", plain: "27",
-	} {
-		original, url := sqlitetest.Create(t, t.TempDir()), postgrestest.Database(t, "")
-		write(t, original, fillAll)
-		write(t, original, func(t *testing.T, db *sql.DB) {
-			if _, err := db.Exec(change); err != nil {
-				t.Fatal(err)
-			}
-		})
-		back := filepath.Join(t.TempDir(), "back.db")
-		if err := (Target{URL: url, Mark: "mark"}).Fill(t.Context(), original); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := (Source{URL: url}).Copy(t.Context(), back, time.Time{}); err != nil {
-			t.Fatal(err)
-		}
-		if oldest, err := sqlite.ReadSetting(t.Context(), back, "oldest schema"); err != nil || string(oldest) != want {
-			t.Errorf("after %s, the oldest schema is %s, %v", change, oldest, err)
-		}
 	}
 }
 
@@ -179,7 +151,6 @@ func fillAll(t *testing.T, db *sql.DB) {
 		}
 	}
 	if _, err := db.Exec(`UPDATE sqlite_sequence SET seq = 9 WHERE name = 'audit_batch'; UPDATE backup SET body = '' WHERE id = 'value 1';
-		UPDATE setting SET value = CAST('39' AS BLOB) WHERE name = 'oldest schema'; -- there are registrations
 		UPDATE backup_part SET data = x'' WHERE id = 'value 1'; UPDATE backup_part SET data = x'00ff' WHERE id = 'value 2'`); err != nil {
 		t.Fatal(err)
 	}

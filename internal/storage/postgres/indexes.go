@@ -35,7 +35,7 @@ type index struct{ name, definition string }
 
 // missingIndexes returns the indexes of large tables that do not exist, or whose build was interrupted. applied is the schema's version.
 func missingIndexes(ctx context.Context, db *sql.DB, applied int64) (missing []index, err error) {
-	if applied > newestMigration() { // a later release may have dropped some
+	if applied > newestMigration { // a later release may have dropped some
 		return nil, nil
 	}
 	var names string

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"sync/atomic"
 
+	"keyward/internal/base/version"
 	"keyward/internal/nodes/follow"
 	"keyward/internal/storage/sqlstore"
 )
@@ -68,8 +69,9 @@ func (m *membership) rejoin(ctx context.Context) error {
 		return fmt.Errorf("%w, and the installation is now closed", follow.ErrRemoved)
 	}
 	key := cmp.Or(m.clientKey.Load(), &clientKey{proof: []byte{}})
-	_, err = tx.ExecContext(ctx, `INSERT INTO node (id, seal, trial, client_key, proof) VALUES (?, ?, ?, ?, ?) ON CONFLICT DO NOTHING`,
-		m.engine.id, m.seal.Load(), m.selfCheck.Load(), key.fingerprint, key.proof)
+	_, err = tx.ExecContext(ctx, `INSERT INTO node (id, release, schema, seal, trial, client_key, proof)
+		VALUES (?, ?, ?, ?, ?, ?, ?) ON CONFLICT DO NOTHING`,
+		m.engine.id, version.Release, newestMigration, m.seal.Load(), m.selfCheck.Load(), key.fingerprint, key.proof)
 	if err == nil {
 		_, err = tx.ExecContext(ctx, openBatches, m.engine.id)
 	}

@@ -53,15 +53,3 @@ func TestRemovedNodeStaysOut(t *testing.T) {
 		})
 	}
 }
-
-// TestRemovedNodeOfAnEarlierRelease checks that such a node still loses its row of node_batch, without which it changes nothing.
-func TestRemovedNodeOfAnEarlierRelease(t *testing.T) {
-	n := join(t, postgrestest.Database(t, ""))
-	alter(t, n, `INSERT INTO node (id, seen) VALUES ('0.4.0', '2000-01-01'); INSERT INTO node_batch (node, number) VALUES ('0.4.0', 0)`)
-	noError(t, n.Tidy(t.Context()))
-	var left string
-	noError(t, n.engine.control.QueryRow(`SELECT string_agg(node, ' ') FROM node_batch`).Scan(&left))
-	if left != n.ID {
-		t.Errorf("node_batch has %s", left)
-	}
-}

@@ -54,7 +54,7 @@ func migrate(ctx context.Context, config *pgx.ConnConfig, log *slog.Logger) (err
 		watcher.Go(func() { logBlockers(watching, config, log) })
 	}
 	for reported := time.Now(); ; {
-		if err = sqlstore.Migrate(ctx, db, goose.DialectPostgres, files); err == nil {
+		if err = sqlstore.Migrate(ctx, db, goose.DialectPostgres, files, newestMigration); err == nil {
 			err = buildIndexes(ctx, db, applied, log)
 		}
 		if state := sqlState(err); state != lockNotAvailable && state != deadlockDetected {

@@ -44,7 +44,7 @@ func olderSchema(t *testing.T, count int) (url string, db *sql.DB) {
 	url = postgrestest.Database(t, "")
 	db = sql.OpenDB(anyServer{config: must(parseURL(url + "&application_name=other"))})
 	t.Cleanup(func() { noError(t, db.Close()) })
-	noError(t, sqlstore.Migrate(t.Context(), db, goose.DialectPostgres, firstMigrations{migrations, count}))
+	noError(t, sqlstore.Migrate(t.Context(), db, goose.DialectPostgres, firstMigrations{migrations, count}, newestMigration))
 	return url, db
 }
 
@@ -179,7 +179,7 @@ func TestMigrationDuringBackup(t *testing.T) {
 	// Without the new indexes of large tables, whose build would wait for the backup.
 	upgrader := sql.OpenDB(migrator{anyServer{config: must(parseURL(url))}})
 	defer func() { noError(t, upgrader.Close()) }()
-	noError(t, sqlstore.Migrate(t.Context(), upgrader, goose.DialectPostgres, withoutLargeIndexes{migrations}))
+	noError(t, sqlstore.Migrate(t.Context(), upgrader, goose.DialectPostgres, withoutLargeIndexes{migrations}, newestMigration))
 	var rows int
 	var rewritten string
 	noError(t, backup.QueryRow(`SELECT (SELECT count(*) FROM audit_packed) + (SELECT count(*) FROM kms_usage_tracking),
@@ -192,8 +192,8 @@ func TestMigrationDuringBackup(t *testing.T) {
 
 // TestLargeIndexes checks that largeIndex matches all indexes of large tables, and none that a later migration drops.
 func TestLargeIndexes(t *testing.T) {
-	_, db := olderSchema(t, int(newestMigration()))
-	if missing := must(missingIndexes(t.Context(), db, newestMigration())); len(missing) > 0 {
+	_, db := olderSchema(t, int(newestMigration))
+	if missing := must(missingIndexes(t.Context(), db, newestMigration)); len(missing) > 0 {
 		t.Errorf("each start would build %v", missing)
 	}
 	anyForm := regexp.MustCompile(`(?i)CREATE\s+(UNIQUE\s+)?INDEX\b[^;]*?\sON\s+(ONLY\s+)?"?(audit_|trail_|kms_key|session)`)

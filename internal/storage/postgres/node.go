@@ -12,6 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"keyward/internal/base/version"
 	"keyward/internal/nodes/follow"
 	"keyward/internal/nodes/lease"
 	"keyward/internal/storage/events"
@@ -167,7 +168,8 @@ func (e nodeEngine) join(ctx context.Context) error {
 	if err := e.nameRun(ctx); err != nil {
 		return err
 	}
-	_, err := e.control.ExecContext(ctx, `INSERT INTO node (id, seal, proof) VALUES (?, 0, '')`, e.id)
+	_, err := e.control.ExecContext(ctx, `INSERT INTO node (id, release, schema, seal, proof) VALUES (?, ?, ?, 0, '')`,
+		e.id, version.Release, newestMigration)
 	return err
 }
 

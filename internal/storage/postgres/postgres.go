@@ -69,6 +69,9 @@ func Open(ctx context.Context, url string, o Options) (*Database, error) {
 		return nil, errors.Join(err, lock.release())
 	}
 	write, read := pool(forChanges(config), writers), pool(config, readers)
+	if err := sqlstore.ShutOutOlderReleases(ctx, write, newestMigration); err != nil {
+		return nil, errors.Join(err, read.Close(), write.Close(), lock.release())
+	}
 	log, err := events.OpenJournal(ctx, o.Journal, events.JournalConfig{
 		Read: read, RecorderOptions: o.Events,
 	})

@@ -67,9 +67,6 @@ func (t Target) Fill(ctx context.Context, path string) error {
 					return err
 				}
 			}
-			if err := keepOutEarlierReleases(ctx, tx, &dialect); err != nil {
-				return err
-			}
 			return fillNumbers(ctx, tx, from)
 		})
 	})

@@ -7,13 +7,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"strconv"
 	"strings"
 
-	"github.com/pressly/goose/v3/database"
-
 	"keyward/internal/storage/sqlite"
-	"keyward/internal/storage/sqlstore"
 )
 
 // Backups are SQLite files, whatever database the installation has. Their tables and columns have the same names as PostgreSQL's, and the
@@ -28,37 +24,6 @@ func where(t sqlite.Table) string {
 		return ` WHERE name NOT IN (` + databaseSettings + `)`
 	}
 	return ""
-}
-
-// keepOutEarlierReleases raises "oldest schema" in a filled database of either kind if it has data that earlier releases cannot use, as the
-// creation of that data did in the original.
-func keepOutEarlierReleases(ctx context.Context, db database.DBTxConn, d *sqlstore.Dialect) error {
-	var text []byte
-	var external, revoked, registered bool
-	err := db.QueryRowContext(ctx, `SELECT value,
-		EXISTS (SELECT 1 FROM key_store WHERE proxy <> 'null') OR EXISTS (SELECT 1 FROM setting WHERE name IN ($1, $2)),
-		EXISTS (SELECT 1 FROM iam_revocation) OR EXISTS (SELECT 1 FROM setting WHERE name IN ($3, $4)),
-		EXISTS (SELECT 1 FROM iam_provider WHERE registration <> 'null')
-		FROM setting WHERE name = 'oldest schema'`,
-		sqlstore.RotationSetting, sqlstore.HSMs04Setting, sqlstore.ReplacementSetting, sqlstore.HSMs05Setting,
-	).Scan(&text, &external, &revoked, &registered)
-	if err != nil {
-		return fmt.Errorf("reading the oldest usable schema: %w", err)
-	}
-	needed := 0
-	switch {
-	case registered:
-		needed = d.Registrations
-	case revoked:
-		needed = d.Revocations
-	case external:
-		needed = d.ExternalStores
-	}
-	oldest, err := strconv.Atoi(string(text))
-	if err == nil && oldest < needed {
-		_, err = db.ExecContext(ctx, `UPDATE setting SET value = $1 WHERE name = 'oldest schema'`, []byte(strconv.Itoa(needed)))
-	}
-	return err
 }
 
 type queryer interface {

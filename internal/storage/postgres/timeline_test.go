@@ -94,7 +94,7 @@ func TestResumeWithoutWALFunctions(t *testing.T) {
 // TestServerWithoutWALFunctions imitates Amazon Aurora, and other servers that lack or forbid the functions. Nodes and backups work, with a warning.
 func TestServerWithoutWALFunctions(t *testing.T) {
 	for _, state := range []string{wrongServerState, featureNotSupported, undefinedFunction, insufficientPrivilege} {
-		url, _ := olderSchema(t, int(newestMigration()))
+		url, _ := olderSchema(t, int(newestMigration))
 		refuseWALFunctions(t, url, state)
 		node := join(t, url)
 		noError(t, node.PutSetting(t.Context(), "new", []byte("x")))

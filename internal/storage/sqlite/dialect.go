@@ -4,10 +4,8 @@ import "keyward/internal/storage/sqlstore"
 
 // Dialect has the statements for SQLite.
 var Dialect = sqlstore.Dialect{
-	ExternalStores: 35,
-	Revocations:    38,
-	Registrations:  39,
-	Proofs:         43,
+	Revocations:   38,
+	Registrations: 39,
 	SaveUses: `INSERT INTO kms_last_usage (account, region, key_id, operation, used_ms, event_id, request_id)
 		SELECT k.account, k.region, k.id, u.value ->> 'operation', u.value ->> 'used', u.value ->> 'eventId', u.value ->> 'requestId'
 		FROM jsonb_each(?) u CROSS JOIN kms_key k
@@ -27,7 +25,6 @@ var Dialect = sqlstore.Dialect{
 	// With 16 MiB of write-ahead log, the pages with last uses are copied to the database less often.
 	// Other processes keep the default of 4 MiB, because they may have to work on a full disk.
 	TuneForManyKeys: `PRAGMA wal_autocheckpoint = 4096`,
-	EarlierNodes:    `false`,
 	SingleWriter:    true,
 	InNumbers:       `IN (SELECT value FROM json_each(?))`,
 	Texts:           `SELECT value FROM json_each(?)`,

@@ -19,8 +19,8 @@ var trailSources = map[string]string{
 }
 
 const (
-	sameSchema = `SELECT (SELECT max(version_id) FROM main.goose_db_version) =
-		(SELECT max(version_id) FROM earlier.goose_db_version)`
+	sameColumns = `SELECT (SELECT group_concat(name) FROM pragma_table_info(:name, 'main')) IS
+		(SELECT group_concat(name) FROM pragma_table_info(:name, :source))`
 
 	replaceTable = `DELETE FROM main.%[1]s;
 		INSERT INTO main.%[1]s SELECT * FROM %[2]s.%[1]s;`
@@ -43,16 +43,15 @@ func ReplaceTrail(ctx context.Context, path, earlier, events string) error {
 			return err
 		}
 
-		var same bool
-		if err := db.QueryRowContext(ctx, sameSchema).Scan(&same); err != nil {
+		if err := requireSameColumns(ctx, db, "setting", "earlier"); err != nil {
 			return err
-		}
-		if !same {
-			return errors.New("the events are in the format of another keyward version")
 		}
 
 		script := replacePruned
 		for table, source := range trailSources {
+			if err := requireSameColumns(ctx, db, table, source); err != nil {
+				return err
+			}
 			script += fmt.Sprintf(replaceTable, table, source)
 
 			// File numbers must not go back, because they select between current and retired signing keys.
@@ -63,4 +62,14 @@ func ReplaceTrail(ctx context.Context, path, earlier, events string) error {
 		_, err = db.ExecContext(ctx, `BEGIN; `+script+` COMMIT`) // closing rolls back after an error
 		return err
 	})
+}
+
+// requireSameColumns lets the audit log come from before an upgrade that has not changed its tables.
+func requireSameColumns(ctx context.Context, db *sql.DB, table, source string) error {
+	var same bool
+	err := db.QueryRowContext(ctx, sameColumns, sql.Named("name", table), sql.Named("source", source)).Scan(&same)
+	if err == nil && !same {
+		return errors.New("the events are in the format of another keyward version")
+	}
+	return err
 }

@@ -122,7 +122,7 @@ func openWriter(ctx context.Context, path string, create bool) (*sql.DB, error) 
 		err = requireTables(ctx, db)
 	}
 	if err == nil {
-		err = sqlstore.Migrate(ctx, db, goose.DialectSQLite3, migrations)
+		err = migrate(ctx, db, sqlstore.NewestMigration(migrations))
 	}
 	if err != nil {
 		return nil, errors.Join(err, db.Close())
@@ -132,9 +132,16 @@ func openWriter(ctx context.Context, path string, create bool) (*sql.DB, error) 
 	return db, nil
 }
 
+// migrate takes both steps of an upgrade at once, because only one process uses the database.
+func migrate(ctx context.Context, db *sql.DB, version int64) error {
+	if err := sqlstore.Migrate(ctx, db, goose.DialectSQLite3, migrations, version); err != nil {
+		return err
+	}
+	return sqlstore.ShutOutOlderReleases(ctx, db, version)
+}
+
 // indexClusterCopies speeds up every list of cluster backups. In the table, SQLite reaches a proof only
-// by reading the megabytes of manifest before it. This is not a migration, because no query requires
-// it, and backups can only lend their events within one schema version.
+// by reading the megabytes of manifest before it. This is not a migration, because no query requires it.
 const indexClusterCopies = `CREATE INDEX IF NOT EXISTS cluster_copy_without_manifest
 	ON cluster_copy (id, serial, kind, proof)`
 

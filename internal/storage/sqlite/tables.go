@@ -10,10 +10,7 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/pressly/goose/v3"
-
 	"keyward/internal/base/durable"
-	"keyward/internal/storage/sqlstore"
 )
 
 // Table is a table with data of an installation. Databases of other kinds have it, too.
@@ -72,13 +69,14 @@ func pairs(rows *sql.Rows, err error) (map[string][]string, error) {
 	return all, rows.Err()
 }
 
-// Create creates a database for a copy, which is useless until fill has returned.
-func Create(ctx context.Context, path string, fill func(*sql.DB) error) error {
+// Create creates a database with the migrations up to version. It is for a copy, which is useless
+// until fill has returned.
+func Create(ctx context.Context, path string, version int64, fill func(*sql.DB) error) error {
 	if err := durable.WriteFile(path, nil); err != nil { // SQLite would create a file that others can read
 		return err
 	}
 	return using(path, unsynced+"&"+ignoreChecks, func(db *sql.DB) error {
-		if err := sqlstore.Migrate(ctx, db, goose.DialectSQLite3, migrations); err != nil {
+		if err := migrate(ctx, db, version); err != nil {
 			return err
 		}
 		return withLenientTriggers(ctx, db, fill)

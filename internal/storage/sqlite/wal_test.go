@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"keyward/internal/keywardtest/must"
+	"keyward/internal/storage/sqlstore"
 )
 
 // readFunctions are all the ways to read an installation's database without the checks of Open.
@@ -38,7 +39,7 @@ var readFunctions = map[string]func(t *testing.T, path string) error{
 	},
 	"Renew": func(t *testing.T, path string) error {
 		copied := filepath.Join(t.TempDir(), "copy.db")
-		must.Do(t, Create(t.Context(), copied, func(*sql.DB) error { return nil }))
+		must.Do(t, Create(t.Context(), copied, sqlstore.LastReleaseSchema, func(*sql.DB) error { return nil }))
 
 		_, err := Renew(t.Context(), copied, path, nil)
 		return err

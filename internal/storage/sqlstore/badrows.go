@@ -77,17 +77,9 @@ func (db *DB) CheckRows(ctx context.Context, visit func(BadRow)) error {
 	if err != nil {
 		return fmt.Errorf("reading the database's schema: %w", err)
 	}
-	reading := ctx
-	lacksTags := applied < int64(db.dialect.Proofs)
-	if lacksTags { // selects no tags, because the column does not exist yet
-		reading = WithoutChecks(ctx)
-	}
 
 	for _, l := range db.allTables() {
-		err := db.walk(reading, l, false, func(v verifier, page []row) error {
-			if lacksTags {
-				v = db.newVerifier(ctx)
-			}
+		err := db.walk(ctx, l, false, func(v verifier, page []row) error {
 			for _, r := range page {
 				if bad, err := v.examine(l, r); err != nil {
 					return err
@@ -97,7 +89,7 @@ func (db *DB) CheckRows(ctx context.Context, visit func(BadRow)) error {
 			}
 			return nil
 		})
-		if err != nil && lacksTags {
+		if err != nil && applied <= LastReleaseSchema {
 			err = fmt.Errorf("%w; the database is from an earlier release, so start keyward once to migrate it", err)
 		}
 		if err != nil {

@@ -66,13 +66,6 @@ func (t identityTx) UpdateProvider(p *identity.Provider) error {
 	return providerTable.update(t.transaction, p, &p.Version)
 }
 
-func (t identityTx) UpdateRegistration(p *identity.Provider) error {
-	if err := t.requireSchema(t.db.dialect.Registrations); err != nil { // earlier releases would accept the client's tokens from anyone
-		return err
-	}
-	return t.UpdateProvider(p)
-}
-
 func (t identityTx) UpdateInstanceProfile(p *identity.InstanceProfile) error {
 	return profileTable.update(t.transaction, p, &p.Version)
 }

@@ -75,11 +75,7 @@ func (t keyStoreTx) KeyStores(scope arn.Scope) ([]*keystore.Record, error) {
 func (t keyStoreTx) Insert(r *keystore.Record) error {
 	first := *r
 	first.Version = 1
-	err := keyStoreTable.insert(t.transaction, &first)
-	if err == nil && r.Proxy != nil { // earlier releases would take it for the store of a cluster
-		err = t.requireSchema(t.db.dialect.ExternalStores)
-	}
-	if err != nil {
+	if err := keyStoreTable.insert(t.transaction, &first); err != nil {
 		return err
 	}
 	r.Version = 1

@@ -7,52 +7,18 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
-	"strconv"
 
 	"github.com/pressly/goose/v3"
 	"github.com/pressly/goose/v3/database"
-
-	"keyward/internal/base/fault"
 )
 
-// ErrNewSchema is returned if a newer release changed the installation so that this one would damage it.
-var ErrNewSchema = errors.New("the installation was changed by a newer version of keyward, and this version cannot use it any more")
-
-// RequireKnownSchema returns ErrNewSchema if a migration that is not in files has stored its number as the setting "oldest schema".
-// Migrations must do so if they take something away from the schema, or come with a release that changes other files of the installation.
-func RequireKnownSchema(ctx context.Context, db *sql.DB, files fs.FS) error {
-	var oldest []byte
-	err := db.QueryRowContext(ctx, `SELECT value FROM setting WHERE name = 'oldest schema'`).Scan(&oldest)
-	if errors.Is(err, sql.ErrNoRows) {
-		return nil
-	}
+// NewestMigration returns the number of the last migration in files, which are part of the program.
+func NewestMigration(files fs.FS) int64 {
+	all, err := readFiles(files)
 	if err != nil {
-		return fmt.Errorf("reading the oldest usable schema: %w", err)
+		panic(err)
 	}
-	known, err := readMigrations(files)
-	if err != nil {
-		return err
-	}
-	number, unparsed := strconv.ParseInt(string(oldest), 10, 64)
-	if unparsed == nil && number <= known[len(known)-1].Version {
-		return nil
-	}
-
-	applied, err := appliedMigration(ctx, db)
-	if err != nil {
-		return err
-	}
-	corrupted := CorruptedSettingError(schemaSetting, strconv.FormatInt(applied, 10))
-	switch {
-	case unparsed != nil && applied <= known[len(known)-1].Version:
-		return nil // no newer release has migrated the database, so the value cannot matter
-	case unparsed != nil:
-		return corrupted
-	case number > applied: // a newer release would have applied that migration
-		return fmt.Errorf("%w; if no newer version has run, %w", ErrNewSchema, corrupted)
-	default:
-		return ErrNewSchema
-	}
+	return all[len(all)-1].version
 }
 
 func appliedMigration(ctx context.Context, from queryer) (version int64, err error) {
@@ -60,54 +26,14 @@ func appliedMigration(ctx context.Context, from queryer) (version int64, err err
 	return version, err
 }
 
-// requireSchema keeps out the releases that lack a migration. See RequireKnownSchema.
-func (t transaction) requireSchema(migration int) error {
-	text, err := t.db.readSetting(t.ctx, t, schemaSetting)
-	if err != nil && !errors.Is(err, fault.ErrNotFound) {
-		return err
-	}
-	if oldest, err := strconv.Atoi(string(text)); err == nil && oldest >= migration {
-		return nil
-	}
-	return t.putSetting(schemaSetting, []byte(strconv.Itoa(migration)))
-}
-
-// These settings exist once a cluster has had keys or settings that the HSMs of releases before 0.4.0 or 0.5.0 cannot read. Copies between
-// SQLite and PostgreSQL need them, because the two number their migrations differently.
-const (
-	HSMs04Setting = "hsms need 0.4.0"
-	HSMs05Setting = "hsms need 0.5.0"
-)
-
-// RequireHSMRelease keeps out the releases before an hsmstate.Release. They would start, but their HSMs would not.
-func (db *DB) RequireHSMRelease(ctx context.Context, release int) error {
-	name, migration := HSMs04Setting, db.dialect.ExternalStores
-	if release > 4 {
-		name, migration = HSMs05Setting, db.dialect.Revocations
-	}
-	if _, err := db.Setting(ctx, name); !errors.Is(err, fault.ErrNotFound) {
-		return err
-	}
-	return db.change(ctx, nil, func(t transaction) error {
-		if err := t.requireSchema(migration); err != nil {
-			return err
-		}
-		return t.initSetting(name, []byte("true"))
-	})
-}
-
 // LacksMigrations reports whether Migrate would change a database's schema.
 func LacksMigrations(ctx context.Context, db *sql.DB, files fs.FS) (bool, error) {
-	known, err := readFiles(files)
-	if err != nil {
-		return false, err
-	}
 	version, err := appliedMigration(ctx, db)
-	return version < known[len(known)-1].version, err
+	return version < NewestMigration(files), err
 }
 
-// Migrate brings a database's schema up to date. The migrations are in the directory "migrations" of files.
-func Migrate(ctx context.Context, db *sql.DB, dialect goose.Dialect, files fs.FS) error {
+// Migrate applies the migrations up to a version. They are in the directory "migrations" of files.
+func Migrate(ctx context.Context, db *sql.DB, dialect goose.Dialect, files fs.FS, version int64) error {
 	migrations, err := readMigrations(files)
 	if err != nil {
 		return fmt.Errorf("reading the migrations: %w", err)
@@ -116,7 +42,7 @@ func Migrate(ctx context.Context, db *sql.DB, dialect goose.Dialect, files fs.FS
 	if err != nil {
 		return fmt.Errorf("reading the migrations: %w", err)
 	}
-	if _, err := provider.Up(ctx); err != nil {
+	if _, err := provider.UpTo(ctx, version); err != nil {
 		return fmt.Errorf("bringing the database's schema up to date: %w", err)
 	}
 	return RequireKnownSchema(ctx, db, files)
@@ -144,7 +70,7 @@ func CreateSchema(ctx context.Context, tx database.DBTxConn, dialect goose.Diale
 			return fmt.Errorf("creating the database's schema: %s: %w", m.name, err)
 		}
 	}
-	return nil
+	return ShutOutOlderReleases(ctx, tx, all[len(all)-1].version)
 }
 
 // readMigrations returns migrations that execute a whole file at once, the newest last. goose's own parser splits files into statements, and

@@ -26,8 +26,8 @@ var rebuildableSettings = []string{
 	"backup exposure",    // estimated from the last backup
 	"continuous backups", // the next continuous backup records its run
 	"key store login",    // see loginGuardPrefix; costs at most another failed login
-	HSMs04Setting,        // reported by the HSMs
-	HSMs05Setting,
+	"hsms need 0.4.0",    // no longer used, like the next
+	"hsms need 0.5.0",
 }
 
 func isRebuildableSetting(name string) bool {

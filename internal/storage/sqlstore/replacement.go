@@ -53,10 +53,6 @@ func (db *DB) ReplaceSecrets(ctx context.Context, event *audit.Event, replace fu
 				return err
 			}
 		}
-		// Releases without revocations know no retired keys either. They could not verify old digests, and their rotations would skip the keys.
-		if err := t.requireSchema(db.dialect.Revocations); err != nil {
-			return err
-		}
 		tx := ReplacementTx{SettingsTx: SettingsTx{t}}
 		tx.Last, err = readReplacement(ctx, t)
 		if err != nil {

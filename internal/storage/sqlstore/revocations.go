@@ -16,9 +16,6 @@ func (r identityReader) Barred(ctx context.Context, account string) ([]*identity
 }
 
 func (t identityTx) PutRevocation(r *identity.Revocation) error {
-	if err := t.requireSchema(t.db.dialect.Revocations); err != nil { // earlier releases would accept the tokens
-		return err
-	}
 	return revocationTable.put(t.transaction, r)
 }
 

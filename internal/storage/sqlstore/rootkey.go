@@ -149,13 +149,6 @@ func (db *DB) BeginRotation(ctx context.Context, to rootkey.SecretID, storedIn m
 		if err := t.requireSettings(storedIn); err != nil {
 			return err
 		}
-		schema := db.dialect.ExternalStores // the release with this migration was the first with rotations
-		if db.keepsProofs() {
-			schema = db.dialect.Proofs
-		}
-		if err := t.requireSchema(schema); err != nil {
-			return err
-		}
 		r.Current = to
 		if err := t.putRotation(r); err != nil || share == nil {
 			return err

@@ -34,7 +34,7 @@ const (
 	RootKeySetting = "root key"       // the sealed root key of a shared database
 	SpareSetting   = "spare root key" // a spare of the sealed root key
 	UserSetting    = "database user"  // the command that uses a PostgreSQL database
-	schemaSetting  = "oldest schema"  // see RequireKnownSchema
+	schemaSetting  = "oldest schema"  // see upgrade.go
 )
 
 // isExemptSetting reports whether a setting needs no proof. A forged progress of the rotation can only stop calls, or repeat a pass.

@@ -70,8 +70,6 @@ type Dialect struct {
 	// SnapshotIsolation, as the first statement of a change, lets it conflict only with changes of the
 	// same rows. It is empty if one change runs at a time.
 	SnapshotIsolation string
-	// EarlierNodes is the expression for cloudtrail.Deferred.EarlierNodes.
-	EarlierNodes string
 	// ConnectedServer is the query for DB.HasConnectedServer. It is empty for a database in a file.
 	ConnectedServer string
 	// TuneForManyKeys runs in each transaction that adds deferred segments. It may be empty.
@@ -94,14 +92,10 @@ type Dialect struct {
 	CachesStatements bool
 	// LockSessions makes other transactions wait before they write to the tables sign_in and session. It is empty if one change runs at a time.
 	LockSessions string
-	// ExternalStores is the number of the migration that added external key stores.
-	ExternalStores int
 	// Revocations is the number of the migration that added the table iam_revocation.
 	Revocations int
 	// Registrations is the number of the migration that added the column iam_provider.registration.
 	Registrations int
-	// Proofs is the number of the last migration that added columns for proofs.
-	Proofs int
 	// Machines is set if the database has the tables of nodes' machines.
 	Machines bool
 }
@@ -291,8 +285,7 @@ func (db *DB) tryChange(ctx context.Context, event *audit.Event, fn func(transac
 	return nil
 }
 
-// Uncached is the kind of records in the ChangeLog that no other node caches. Its consoles show them. The reference is the store, and empty
-// if the node has an earlier release.
+// Uncached is the kind of records in the ChangeLog that no other node caches. Its consoles show them. The reference is the store.
 const Uncached = "uncached"
 
 // References of Uncached.

@@ -40,10 +40,10 @@ const (
 func (d *Dialect) summaryContains() string { return ` AND ` + d.Find + `(s.ids, ?) > 0` }
 
 // Deferred implements cloudtrail.Store.
-func (t Trail) Deferred(ctx context.Context) (d cloudtrail.Deferred, err error) {
-	query := `SELECT CAST(coalesce(sum(s.count), 0) AS BIGINT), ` + t.dialect.EarlierNodes + deferredSegments
-	err = t.read.QueryRowContext(ctx, query).Scan(&d.Events, &d.EarlierNodes)
-	return d, err
+func (t Trail) Deferred(ctx context.Context) (events int64, err error) {
+	query := `SELECT CAST(coalesce(sum(s.count), 0) AS BIGINT)` + deferredSegments
+	err = t.read.QueryRowContext(ctx, query).Scan(&events)
+	return events, err
 }
 
 // deferred calls yield with the deferred segments that meet a condition, by Seq. Their Terms are

@@ -59,8 +59,6 @@ type Config struct {
 	Ledger string
 	// Closed reports whether the installation is closed. Without it, the installation is always open.
 	Closed func(context.Context) (bool, error)
-	// RequireRelease keeps out the releases before a hsmproto.StatusReply.Release. Until it returns true, it is called again. It may be nil.
-	RequireRelease func(ctx context.Context, release int) (bool, error)
 	// Now is the service's clock. The default is time.Now.
 	Now func() time.Time
 	Log *slog.Logger
@@ -83,19 +81,15 @@ type Fleet struct {
 	ctx          context.Context
 	cancel       context.CancelFunc
 
-	newRelease chan struct{} // wakes keepRecords
-	required   int           // the last release for which Config.RequireRelease returned true; only for writeRecords
-
 	readingClosed sync.Mutex  // held while closed is updated
 	closed        atomic.Bool // the last result of Config.Closed
 
-	mu      sync.Mutex // guards the fields below
-	units   map[string]*unit
-	locks   map[string]*sync.Mutex  // by HSM id; locked while the HSM is created, started or removed
-	halted  map[string]bool         // nodes that must never run again
-	read    map[string]bool         // HSMs whose directories the sweeper has deposited since they last ran
-	failed  map[string]failedStarts // by HSM id
-	release int                     // the highest that an HSM has reported
+	mu     sync.Mutex // guards the fields below
+	units  map[string]*unit
+	locks  map[string]*sync.Mutex  // by HSM id; locked while the HSM is created, started or removed
+	halted map[string]bool         // nodes that must never run again
+	read   map[string]bool         // HSMs whose directories the sweeper has deposited since they last ran
+	failed map[string]failedStarts // by HSM id
 }
 
 // Errors of register.
@@ -110,7 +104,7 @@ func New(c Config) (*Fleet, error) {
 		return nil, errors.New("fleet: Config.Executable is not set")
 	}
 	f := &Fleet{
-		config: c, began: time.Now(), changed: make(chan struct{}, 1), newRelease: make(chan struct{}, 1),
+		config: c, began: time.Now(), changed: make(chan struct{}, 1),
 		units: make(map[string]*unit), locks: make(map[string]*sync.Mutex), halted: make(map[string]bool), read: make(map[string]bool),
 		failed: make(map[string]failedStarts),
 	}
@@ -189,7 +183,7 @@ func (f *Fleet) Close() error {
 	}
 	ended.Wait()
 	f.work.Wait()
-	return f.writeRecords(context.Background())
+	return f.ledger.write(context.Background())
 }
 
 // lockHsm waits for other operations on an HSM and locks it. The caller must call the returned function.

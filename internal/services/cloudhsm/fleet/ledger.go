@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"keyward/internal/base/delay"
 	"keyward/internal/base/fault"
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/services/cloudhsm"
@@ -116,42 +115,17 @@ func (l *ledger) write(ctx context.Context) error {
 	return nil
 }
 
-// noteRelease records the release that an HSM needs. It is stored at once, because a backup may follow.
-func (f *Fleet) noteRelease(release int) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if release > f.release {
-		f.release = release
-		delay.Wake(f.newRelease)
-	}
-}
-
-// writeRecords stores the ledger, and the release that the HSMs need.
-func (f *Fleet) writeRecords(ctx context.Context) (err error) {
-	f.mu.Lock()
-	release := f.release
-	f.mu.Unlock()
-	if release > f.required && f.config.RequireRelease != nil {
-		var done bool
-		if done, err = f.config.RequireRelease(ctx, release); done {
-			f.required = release
-		}
-	}
-	return errors.Join(err, f.ledger.write(ctx))
-}
-
-// keepRecords calls writeRecords until the fleet closes. It also repeats failed writes of the address book.
+// keepRecords stores the ledger until the fleet closes. It also repeats failed writes of the address book.
 func (f *Fleet) keepRecords() {
 	ticker := time.NewTicker(ledgerEvery)
 	defer ticker.Stop()
 	for {
 		select {
 		case <-ticker.C:
-		case <-f.newRelease:
 		case <-f.ctx.Done():
 			return
 		}
-		if err := errors.Join(f.writeRecords(f.ctx), f.addresses.Save()); err != nil && f.ctx.Err() == nil {
+		if err := errors.Join(f.ledger.write(f.ctx), f.addresses.Save()); err != nil && f.ctx.Err() == nil {
 			f.config.Log.Warn("storing records about HSMs failed and will be retried", "error", err)
 		}
 	}

@@ -244,7 +244,6 @@ func (u *unit) checkHealth(ctx context.Context) {
 		return
 	}
 	u.fleet.ledger.update(u.spec, status.Progress)
-	u.fleet.noteRelease(status.Release)
 	u.updateHealth(func(h *cloudhsm.Health) {
 		h.Live, h.FolderGone, h.DataLost, h.Replaced, h.Problem, h.Status = true, false, false, false, "", status
 		if status.Leader != "" {

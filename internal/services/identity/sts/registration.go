@@ -171,5 +171,5 @@ func storeRegistration(tx identity.Tx, p *identity.Provider) error {
 	if err := tx.UpdateProvider(p); err != nil {
 		return err
 	}
-	return tx.UpdateRegistration(p)
+	return tx.UpdateProvider(p)
 }

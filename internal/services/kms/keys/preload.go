@@ -157,7 +157,6 @@ func (p *Preloader) loadBacklog(ctx context.Context) error {
 			return err
 		}
 		for _, ref := range refs {
-			p.dropIfMissing(ref)
 			delete(b.keys, ref)
 		}
 	}
@@ -168,18 +167,4 @@ func (p *Preloader) loadBacklog(ctx context.Context) error {
 		delete(b.grants, ref)
 	}
 	return nil
-}
-
-// dropIfMissing frees the memory of a deleted key's grants, which earlier releases do not name in the log of changes. If the key is missing
-// for another reason, it gets its grants back when it is loaded.
-func (p *Preloader) dropIfMissing(ref KeyRef) {
-	s := p.records
-	if _, cached := s.keys.peek(ref); cached {
-		return
-	}
-	g, _ := s.grantees.peek(ref)
-	s.grantees.Forget(ref)
-	for _, handle := range g.handles {
-		s.grants.Forget(GrantRef{ref, g.born, handle})
-	}
 }

@@ -49,10 +49,6 @@ type Returned struct {
 	AwaitsGrants          bool // the key's remaining grants must follow
 }
 
-// ReturnKind is a kind for Tx.Replaces that makes nodes of 0.9.0 empty their caches, because they do
-// not know it. They keep the grants of the keys that they delete.
-const ReturnKind = "returned key"
-
 var errRollBack = errors.New("kms: nothing to store")
 
 // Return adds what the installation lacks of a key, in one transaction. It does not touch HSMs.
@@ -131,11 +127,6 @@ func (s *Service) storeReturn(tx keys.Tx, r *Return, family []*keys.Key, result 
 
 	if result.Added {
 		if err := returnAliases(tx, r.Aliases, result); err != nil {
-			return false, err
-		}
-	}
-	if result.Added && r.Cutoff.Restored.IsZero() { // only a key that is named can have been deleted here
-		if err := tx.Replaces(ReturnKind, ""); err != nil {
 			return false, err
 		}
 	}
