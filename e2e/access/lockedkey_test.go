@@ -144,7 +144,7 @@ func TestLockedKeyOnNodes(t *testing.T) {
 	followDoctor(t, nodes[0], nodes[1], fmt.Sprintf("export KEYWARD_DATABASE=%q", database))
 }
 
-// TestUnlockPage follows the manual, and then rolls back to the last release.
+// TestUnlockPage follows the manual.
 func TestUnlockPage(t *testing.T) {
 	t.Parallel()
 	keywardtest.NeedTools(t)
@@ -178,10 +178,6 @@ func TestUnlockPage(t *testing.T) {
 	i.Shell(dir, "KEY="+key+`
 		fails 1 keyward admin key reset-policy $KEY --policy policy.json --json >result
 		jq -e '.changed == false and .obstacle == "Manageable"' result`, "")
-	i.Stop()
 
-	old := keywardtest.Start(t, keywardtest.Options{
-		Data: i.Data, Binary: keywardtest.BinaryOfCommit(t, keywardtest.LastRelease),
-	})
-	old.Shell(dir, platformRole+"fails decrypt\n"+awsCommand.FindString(printed)+"\ndecrypt", "")
+	i.Shell(dir, platformRole+"fails decrypt\n"+awsCommand.FindString(printed)+"\ndecrypt", "")
 }

@@ -170,30 +170,6 @@ func testBorrowing(t *testing.T, d *destination) {
 	}
 }
 
-// 0.8.0 does not borrow cluster backups.
-func TestRollbackWithOmittedClusterBackups(t *testing.T) {
-	t.Parallel()
-	d := newDestination(startExposureOf(t, keywardtest.CompatibleBinary(t), "--dev"), nil)
-	exampletest.AwaitBothHSMs(t, d.Installation)
-	old := d.age("1d")
-	d.age("1d")
-
-	d.sh(d.backupCommand() + " --check")
-	sealed := apitest.EncryptText(t, d.Installation, exampletest.CreateKey(t, d.Installation))
-	if _, missing := d.borrowed(d.alone(d.writeContinuous())); !slices.Contains(missing, old) {
-		t.Error("the job copies an old cluster backup")
-	}
-
-	previous := keywardtest.Options{Binary: keywardtest.BinaryOfCommit(t, "c079bb5e"), Data: d.dir + "/rollback"}
-	d.sh(previous.Binary + " admin restore --data rollback " + d.to + d.flags())
-	rolledBack := keywardtest.Start(t, previous)
-	exampletest.AwaitBothHSMs(t, rolledBack)
-	apitest.CheckDecrypts(t, rolledBack, sealed)
-	if state := clusterBackups(t, rolledBack)[old]; state != "" {
-		t.Errorf("0.8.0 has restored %s as %s without its contents", old, state)
-	}
-}
-
 // The corrupted record may be that of the latest backup, so any other one may be needed.
 func TestNothingIsOmittedBesideCorruptedRecord(t *testing.T) {
 	t.Parallel()

@@ -279,24 +279,22 @@ func TestContinuousBackupsOfNodes(t *testing.T) {
 	}
 }
 
-// TestRollbackWithContinuousBackups runs 0.7.0 on the data and the backups of this version.
-func TestRollbackWithContinuousBackups(t *testing.T) {
+// TestContinuousBackupAfterAnUpgrade restores before the new version has made a full backup.
+func TestContinuousBackupAfterAnUpgrade(t *testing.T) {
 	t.Parallel()
-	d := newDestination(startExposureOf(t, keywardtest.CompatibleBinary(t), "--empty"), nil)
+	d := newDestination(startExposureOf(t, keywardtest.LastReleaseBinary(t), "--empty"), nil)
+	apitest.CreateKey(t, d.Installation)
 	d.sh(d.backupCommand())
-	sealed := apitest.EncryptText(t, d.Installation, apitest.CreateKey(t, d.Installation))
-	continuous := d.runOnce()
+
 	d.Stop()
+	d.Binary = keywardtest.CompatibleBinary(t)
+	d.Up()
+	sealed := apitest.EncryptText(t, d.Installation, apitest.CreateKey(t, d.Installation))
+	d.runOnce()
 
-	previous := keywardtest.Options{Binary: keywardtest.BinaryOfCommit(t, "5bf31325"), Data: d.Data}
-	keywardtest.Start(t, previous).Shell(d.dir, `
-		keyward admin backup --check --keep 1 --passphrase-file paper --to `+d.to+`
-		keyward admin restore --passphrase-file paper --data full `+d.to+`
-		keyward admin restore --passphrase-file paper --data continuous `+continuous, "")
-
-	for _, data := range []string{"full", "continuous"} {
-		previous.Data = filepath.Join(d.dir, data)
-		apitest.CheckDecrypts(t, keywardtest.Start(t, previous), sealed)
+	restored := d.restore(d.to)
+	apitest.CheckDecrypts(t, restored, sealed)
+	if callers := apitest.Callers(t, restored, "CreateKey"); len(callers) != 1 {
+		t.Errorf("%d CreateKey events, want the one in the full backup", len(callers))
 	}
-	apitest.CheckDecrypts(t, d.restore(d.to), sealed)
 }

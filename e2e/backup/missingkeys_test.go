@@ -36,7 +36,7 @@ func enable(t *testing.T, i *keywardtest.Installation, key *string) {
 	must.Value(i.KMS().EnableKey(t.Context(), &kms.EnableKeyInput{KeyId: key}))(t)
 }
 
-// TestDeletedKeysReturn follows the manual and locate-key, and then rolls back to the last release.
+// TestDeletedKeysReturn follows the manual and locate-key.
 func TestDeletedKeysReturn(t *testing.T) {
 	t.Parallel()
 	keywardtest.NeedTools(t)
@@ -66,15 +66,11 @@ func TestDeletedKeysReturn(t *testing.T) {
 		fails 1 $command </dev/null
 		echo | $command`, "")
 	enable(t, i, inHSMs)
-	i.Stop()
 
-	old := keywardtest.Start(t, keywardtest.Options{
-		Data: i.Data, Args: []string{"--dev"}, Binary: keywardtest.BinaryOfCommit(t, keywardtest.LastRelease),
-	})
 	for _, ciphertext := range ciphertexts {
-		apitest.CheckDecrypts(t, old, ciphertext)
+		apitest.CheckDecrypts(t, i, ciphertext)
 	}
-	old.Shell(dir, keyFunctions+"back_up after.kwb; keyward admin restore --check after.kwb --passphrase-file passphrase", "")
+	i.Shell(dir, keyFunctions+"back_up after.kwb; keyward admin restore --check after.kwb --passphrase-file passphrase", "")
 }
 
 // TestKeysReturnWhileHSMsStart restores keys as soon as keyward is ready, which is before its HSMs are.

@@ -25,7 +25,7 @@ import (
 // with one run in each account. The installation has 100,000 keys in 50 accounts.
 func BenchmarkDoctorWithManyAccounts(b *testing.B) {
 	const accounts, keysEach, rounds = 50, 2000, 3
-	released, current := keywardtest.BinaryOfCommit(b, keywardtest.LastRelease), keywardtest.Binary(b)
+	released, current := keywardtest.LastReleaseBinary(b), keywardtest.Binary(b)
 	data, logins := dataWithLogins(b, released, accounts, keysEach)
 
 	var before, after []time.Duration

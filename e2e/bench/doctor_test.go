@@ -20,7 +20,7 @@ import (
 // own server on the same data. The keys' policy allows either their account or only one user.
 func BenchmarkDoctorWithManyKeys(b *testing.B) {
 	const keyCount, rounds = 100_000, 3
-	binaries := []string{keywardtest.BinaryOfCommit(b, keywardtest.LastRelease), keywardtest.Binary(b)}
+	binaries := []string{keywardtest.LastReleaseBinary(b), keywardtest.Binary(b)}
 
 	for _, administrator := range []string{"account", "user"} {
 		b.Run("administrator="+administrator, func(b *testing.B) {

@@ -176,7 +176,7 @@ func (l *backupLab) measure(b *testing.B, kind string, a *aged) {
 func BenchmarkFixedDisk(b *testing.B) {
 	const days, steadyFrom, keptDays, turns = 12, 5, 3, 10
 
-	released := newBusy(b, keywardtest.BinaryOfCommit(b, keywardtest.LastRelease))
+	released := newBusy(b, keywardtest.LastReleaseBinary(b))
 	unlimited := newBusy(b, "")
 	limited := newBusy(b, "", "--trail-days", fmt.Sprint(keptDays))
 	limited.admin(b, nil, "trail", "retention", "--days", fmt.Sprint(keptDays), "--in-backups", "2GB", "--yes")

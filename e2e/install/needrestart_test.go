@@ -42,10 +42,6 @@ func TestNeedrestartSparesTheServices(t *testing.T) {
 	h.upgradeShell(`mv seal.key /etc/keyward/; dpkg --configure keyward
 		differs $server MainPID "$(cat pid)"`)
 
-	t.Log("a failed rollback")
-	h.upgradeShell(`property $server MainPID >pid; mv /etc/keyward/seal.key .
-		fails dpkg --install keyward_*.deb` + runNeedrestart + wantUnfinishedUpgrade)
-
 	t.Log("a purge")
 	h.sh(`dpkg --purge keyward
 		test ! -e /etc/needrestart/conf.d/keyward.conf; test -e /etc/needrestart/needrestart.conf`)

@@ -54,10 +54,6 @@ func TestUpgradeAndLoseTheHost(t *testing.T) {
 
 	first.followUpgradeGuide()
 	first.upgradeShell("name=upgraded" + revoke)
-	first.rollBack()
-	first.upgradeShell("name=rolled-back" + revoke)
-	first.followUpgradeGuide()
-	first.upgradeShell("name=again" + revoke)
 
 	first.upgradeShell(stopTraffic + `
 		saved() { keyward doctor --json | jq -e 'any(.installation[]; .exposure.saved)' >/dev/null; }
@@ -70,7 +66,7 @@ func TestUpgradeAndLoseTheHost(t *testing.T) {
 	run(t, exec.Command("cp", first.files+"/root/saved.tar", "/proc/"+second.leader+"/root/root/"))
 	second.sh("tar -xPf saved.tar\n" + unattendedSetup + " --restore /var/backups/keyward")
 
-	second.upgradeShell(`for name in old upgraded rolled-back again; do
+	second.upgradeShell(`for name in old upgraded; do
 		decrypts $name; decrypts $name-hsm
 		fails kms Decrypt @$name-disabled.json | grep DisabledException
 		AWS_ACCESS_KEY_ID=$(jq -r .AccessKey.AccessKeyId $name.user) \

@@ -26,7 +26,7 @@ import (
 func TestUpgradeBehindHAProxy(t *testing.T) {
 	current := keywardtest.Binary(t)
 	balancer := keywardtest.NewBalancer(t)
-	nodes := startBalancedNodes(t, balancer, keywardtest.BinaryOfCommit(t, keywardtest.LastRelease))
+	nodes := startBalancedNodes(t, balancer, keywardtest.LastReleaseBinary(t))
 
 	key := must.Get(nodes[0].KMS().CreateKey(t.Context(), &kms.CreateKeyInput{
 		Origin:           types.OriginTypeAwsCloudhsm,

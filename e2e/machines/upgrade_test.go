@@ -3,204 +3,223 @@
 package machines
 
 import (
-	"errors"
+	"bytes"
+	"context"
+	"fmt"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
-	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2"
-	hsmtypes "github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
-	"github.com/aws/aws-sdk-go-v2/service/cloudtrail"
-	trailtypes "github.com/aws/aws-sdk-go-v2/service/cloudtrail/types"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
-	"github.com/jackc/pgx/v5"
 
 	"keyward/internal/keywardtest"
-	"keyward/internal/keywardtest/sitetest"
-	"keyward/internal/services/network/ec2client"
+	"keyward/internal/keywardtest/apitest"
+	"keyward/internal/keywardtest/must"
+	"keyward/internal/keywardtest/wait"
 	"keyward/internal/storage/postgrestest"
 )
 
-// TestRestarts restarts one machine after the other, as an upgrade does. Then it changes the cluster while the leases move.
-func TestRestarts(t *testing.T) {
+// The lengths of an encrypted data key of 32 bytes.
+const (
+	lastReleaseLength = 121
+	awsLength         = 184
+)
+
+// TestRollingUpgrade upgrades two nodes and their key store from the last release, under traffic.
+func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
-	witness := s.Join("")
-	s.Ask(witness)
-	end := s.keepUsing(witness)
-	for _, n := range s.Others(witness) {
-		n.Stop()
-		s.MustCreate(witness)
-		n.Up()
-		if active := s.Active(); active != 3 {
-			t.Errorf("a machine is ready with %d active HSMs", active)
+	released := keywardtest.LastReleaseBinary(t)
+	current := keywardtest.Binary(t)
+	dir := t.TempDir()
+	database := postgrestest.Database(t, "")
+
+	nodes := keywardtest.Nodes(t, database, 2, keywardtest.Options{
+		Binary: released, Machines: dir + "/hsms", Trails: dir + "/trails",
+	})
+	sh := func(n *keywardtest.Installation, script string) string {
+		t.Helper()
+		return n.Shell(dir, "export HOME=$PWD RELEASED="+released+" CURRENT="+current+`
+			back_up() {
+				"$CURRENT" admin backup --to "$1" --check --database "$DATABASE" --seal-key "$SEAL_KEY"
+			}
+			`+script, "")
+	}
+
+	nodes[0].Await("two hosts", func() bool {
+		return strings.Count(sh(nodes[0], "keyward admin hsm-hosts"), " ready ") == 2
+	})
+	created := sh(nodes[0], "keyward admin create-key-store Payments --hsms 2 --to payments")
+	traffic := startTraffic(t, nodes, regexp.MustCompile(`cks-\w+`).FindString(created))
+
+	upgrade := func(n *keywardtest.Installation) {
+		traffic.without(n, func() {
+			n.Stop()
+			n.Binary = current
+			n.Up()
+			n.AwaitHSMs()
+		})
+		traffic.addKeyInHSMs(n)
+	}
+
+	t.Log("the new version is installed, but not running")
+	sh(nodes[0], `back_up before.kwb
+		"$RELEASED" admin restore before.kwb --check --seal-key "$SEAL_KEY"`)
+
+	t.Log("halfway")
+	upgrade(nodes[0])
+	traffic.addKeyInHSMs(nodes[1])
+	wantLength(t, nodes[0], lastReleaseLength)
+	sh(nodes[0], `back_up halfway.kwb
+		{ keyward doctor --json || true; } |
+			jq -e '.installation[] | select(.name == "rollout") | .text | contains("0.11.0")'`)
+
+	t.Log("finished")
+	upgrade(nodes[1])
+	wantLength(t, nodes[0], awsLength)
+	sh(nodes[0], `{ keyward doctor --json || true; } | jq -e 'all(.installation[]; .name != "rollout")'
+		fails 1 timeout 60 "$RELEASED" serve --database "$DATABASE" --seal-key "$SEAL_KEY" --listen 127.0.0.1:0`)
+	traffic.stop()
+
+	for n, node := range nodes {
+		sh(node, "keyward admin trail deliver")
+		sh(node, `keyward admin trail verify --database "$DATABASE" --seal-key "$SEAL_KEY" --trail `+
+			filepath.Join("trails", fmt.Sprint(n)))
+	}
+	nodes[0].CheckRecords()
+}
+
+// wantLength checks the ciphertext format of a new key.
+func wantLength(t *testing.T, n *keywardtest.Installation, want int) {
+	t.Helper()
+
+	out := must.Get(n.KMS().GenerateDataKey(t.Context(), &kms.GenerateDataKeyInput{
+		KeyId: apitest.CreateKey(t, n), KeySpec: types.DataKeySpecAes256,
+	}))
+	if len(out.CiphertextBlob) != want {
+		t.Errorf("a new key's data key has %d bytes, want %d", len(out.CiphertextBlob), want)
+	}
+}
+
+// traffic keeps creating keys. Each node encrypts with them and with the keys in HSMs, and each
+// node decrypts all results. Nothing is retried.
+type traffic struct {
+	t     *testing.T
+	store string
+	stop  func()
+
+	mu          sync.Mutex // held during a round
+	nodes       []*keywardtest.Installation
+	inHSMs      []*string
+	ciphertexts [][]byte
+	rounds      int
+}
+
+var trafficText = []byte("a message")
+
+func startTraffic(t *testing.T, nodes []*keywardtest.Installation, store string) *traffic {
+	r := &traffic{t: t, store: store, nodes: slices.Clone(nodes)}
+	running, cancel := context.WithCancel(t.Context())
+
+	var client sync.WaitGroup
+	client.Go(func() {
+		for tick := time.Tick(4 * pace); running.Err() == nil; <-tick {
+			if err := r.round(); err != nil && t.Context().Err() == nil {
+				t.Error(err)
+			}
+		}
+	})
+	t.Cleanup(client.Wait)
+
+	r.stop = func() {
+		cancel()
+		client.Wait()
+		must.Do(t, r.decrypt(r.ciphertexts))
+		t.Logf("%d new keys, %d ciphertexts", r.rounds, len(r.ciphertexts))
+	}
+
+	r.addKeyInHSMs(nodes[0])
+	return r
+}
+
+func (r *traffic) round() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.rounds++
+
+	creator := r.nodes[r.rounds%len(r.nodes)]
+	created, err := creator.KMS().CreateKey(r.t.Context(), &kms.CreateKeyInput{})
+	if err != nil {
+		return fmt.Errorf("creating a key at %s: %w", creator.Endpoint, err)
+	}
+
+	first := len(r.ciphertexts)
+	for _, n := range r.nodes {
+		for _, key := range append(slices.Clip(r.inHSMs), created.KeyMetadata.KeyId) {
+			out, err := n.KMS().Encrypt(r.t.Context(), &kms.EncryptInput{KeyId: key, Plaintext: trafficText})
+			if err != nil {
+				return fmt.Errorf("encrypting at %s: %w", n.Endpoint, err)
+			}
+			r.ciphertexts = append(r.ciphertexts, out.CiphertextBlob)
 		}
 	}
-	end()
-	s.takeTurns()
+	return r.decrypt(r.ciphertexts[first:])
 }
 
-// TestStopWhileCreating stops a node while CreateKey waits for a frozen HSM. The node must answer the call, record its event and exit with
-// status 0.
-func TestStopWhileCreating(t *testing.T) {
-	t.Parallel()
-	s := newSite(t)
-	database, err := pgx.Connect(t.Context(), s.Database)
-	s.Must(err)
-	defer func() { _ = database.Close(t.Context()) }()
-	lost := s.holder("clusters")
-	s.Ask(s.Others(lost)[0])
-	s.awaitSessions(3, s.Nodes[0])
-	witness := s.Others(lost)[1]
-	resume := sync.OnceFunc(witness.Pause()) // otherwise it would exclude the frozen HSM
-	defer resume()
-	defer lost.Freeze()()
-	answered := make(chan error, 1)
-	go func() {
-		_, err := s.Create(s.Nodes[0].Installation.KMS())
-		answered <- err
-	}()
-	s.Await("CreateKey to begin", func() (begun bool) {
-		s.Must(database.QueryRow(t.Context(), "SELECT count(*) > 0 FROM unclaimed_backing_key").Scan(&begun))
-		return begun || len(answered) > 0
-	})
-	s.Nodes[0].Stop()
-	if err := <-answered; !errors.As(err, new(*types.DependencyTimeoutException)) {
-		t.Errorf("CreateKey: %v", err)
-	}
-	resume()
-	witness.Await("the event of the failed call", func() bool {
-		page, err := cloudtrail.NewFromConfig(witness.Config()).LookupEvents(t.Context(), &cloudtrail.LookupEventsInput{
-			LookupAttributes: []trailtypes.LookupAttribute{{AttributeKey: trailtypes.LookupAttributeKeyEventName, AttributeValue: aws.String("CreateKey")}},
-		})
-		return err == nil && slices.ContainsFunc(page.Events, func(e trailtypes.Event) bool {
-			return strings.Contains(*e.CloudTrailEvent, `"errorCode":"DependencyTimeoutException"`)
-		})
-	})
-}
-
-// takeTurns creates HSMs and keys while the node that manages HSMs restarts. Nothing may be lost, and nothing left behind.
-func (s *site) takeTurns() {
-	id, interfaces := s.Cluster().ClusterId, s.interfaces()
-	var keys []string
-	for range choose(2, 100) {
-		holder := s.holder("clusters")
-		s.Ask(s.Others(holder)[0])
-		client := s.Nodes[0].CloudHSM()
-		made, err := client.CreateHsm(s.Context(), &cloudhsmv2.CreateHsmInput{ClusterId: id, AvailabilityZone: aws.String("us-east-1b")})
-		s.Must(err)
-		holder.Terminate()
-		s.Await("a new key", func() bool { // right after another HSM has left, the rest may need a takeover
-			key, err := s.Create(s.Nodes[0].KMS())
-			if err == nil {
-				keys = append(keys, key)
+func (r *traffic) decrypt(ciphertexts [][]byte) error {
+	for _, n := range r.nodes {
+		client := n.KMS()
+		for _, ciphertext := range ciphertexts {
+			out, err := client.Decrypt(r.t.Context(), &kms.DecryptInput{CiphertextBlob: ciphertext})
+			if err != nil {
+				return fmt.Errorf("decrypting at %s: %w", n.Endpoint, err)
 			}
-			return err == nil
-		})
-		holder.Wait()
-		holder.Up()
-		s.AwaitActive(4)
-		_, err = client.DeleteHsm(s.Context(), &cloudhsmv2.DeleteHsmInput{ClusterId: id, HsmId: made.Hsm.HsmId})
-		s.Must(err)
-		s.Await("the HSM to be deleted", func() bool { return len(s.Cluster().Hsms) == 3 })
+			if !bytes.Equal(out.Plaintext, trafficText) {
+				return fmt.Errorf("%s decrypted %q", n.Endpoint, out.Plaintext)
+			}
+		}
 	}
-	for _, key := range keys {
-		s.Must(s.Use(s.Nodes[0].KMS(), key))
-	}
-	if left := s.interfaces(); !slices.Equal(left, interfaces) {
-		s.Errorf("the network interfaces were %v, and are %v", interfaces, left)
-	}
-	backups := 0
-	for pages := cloudhsmv2.NewDescribeBackupsPaginator(s.Nodes[0].CloudHSM(), &cloudhsmv2.DescribeBackupsInput{}); pages.HasMorePages(); {
-		page, err := pages.NextPage(s.Context())
-		s.Must(err)
-		backups += len(slices.DeleteFunc(page.Backups, func(b hsmtypes.Backup) bool { return b.BackupState != hsmtypes.BackupStateReady }))
-	}
-	if backups <= len(keys) {
-		s.Errorf("%d backups after the activation and %d deleted HSMs", backups, len(keys))
-	}
+	return nil
 }
 
-// interfaces returns the sorted IDs of all network interfaces.
-func (s *site) interfaces() []string {
-	var found struct {
-		IDs []string `xml:"networkInterfaceSet>item>networkInterfaceId"`
-	}
-	s.Must(ec2client.New(s.Nodes[0].Config()).Call(s.Context(), "DescribeNetworkInterfaces", nil, &found))
-	if len(found.IDs) == 0 {
-		s.Fatal("there are no network interfaces")
-	}
-	return slices.Sorted(slices.Values(found.IDs))
+// change runs between two rounds, and then waits for a few more.
+func (r *traffic) change(do func()) {
+	r.t.Helper()
+
+	r.mu.Lock()
+	do()
+	enough := r.rounds + 3
+	r.mu.Unlock()
+
+	wait.For(r.t, "more traffic", func() bool {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		return r.rounds >= enough
+	})
 }
 
-// TestLastRelease lets a node of the last release serve ordinary keys while new nodes start, and create a key store. One of its
-// HSMs runs on the old node's machine, which is upgraded at the end.
-func TestLastRelease(t *testing.T) {
-	t.Parallel()
-	t.Run(keywardtest.LastRelease, func(t *testing.T) { upgradeFrom(t, keywardtest.LastRelease, func(*site, *node) string { return "" }) })
-	t.Run("bc560dc", func(t *testing.T) { upgradeFrom(t, "bc560dc", (*site).besideOldHsm) })
+// addKeyInHSMs is no part of the rounds, because creating such a key requires two active HSMs.
+func (r *traffic) addKeyInHSMs(n *keywardtest.Installation) {
+	r.t.Helper()
+
+	created := must.Get(n.KMS().CreateKey(r.t.Context(), &kms.CreateKeyInput{
+		Origin: types.OriginTypeAwsCloudhsm, CustomKeyStoreId: &r.store,
+	}))
+	r.change(func() { r.inHSMs = append(r.inHSMs, created.KeyMetadata.KeyId) })
 }
 
-// upgradeFrom calls beside while both releases run. That returns a command that must succeed after the upgrade.
-func upgradeFrom(t *testing.T, release string, beside func(*site, *node) string) {
-	s := &site{&sitetest.Site{T: t, Dir: t.TempDir(), Database: postgrestest.Database(t, ""), NoRetries: true}}
-	binary := keywardtest.BinaryOfCommit(t, release)
-	first := keywardtest.Nodes(t, s.Database, 1, keywardtest.Options{Binary: binary, Machines: s.Dir, Args: []string{"--hsm-zone", "c"}})[0]
-	old := &node{Installation: first, Directory: filepath.Join(s.Dir, "0"), NoRetries: true}
-	s.Nodes = []*node{old}
-	made, err := old.KMS().CreateKey(t.Context(), &kms.CreateKeyInput{})
-	s.Must(err)
-	s.Key = *made.KeyMetadata.KeyId
-	end := s.keepUsing(old)
-	for _, zone := range []string{"a", "b"} {
-		s.Ask(s.Join(t.TempDir(), "--hsm-zone", zone))
-	}
-	s.Store = s.Nodes[0].CreateKeyStore(s.Dir)
-	inStore := s.MustCreate(s.Nodes[0])
-	s.AwaitUse("with both releases")
-	end()
-	_, err = s.Nodes[0].KMS().DisableKey(t.Context(), &kms.DisableKeyInput{KeyId: &s.Key})
-	s.Must(err)
-	s.Await("the old node to refuse a disabled key", func() bool { return s.Use(old.KMS(), s.Key) != nil })
-	later := beside(s, old)
-	old.Stop()
-	s.Nodes = s.Others(old)
-	s.Join(old.Directory)
-	s.AwaitActive(3)
-	for _, n := range s.Nodes {
-		s.Must(s.Use(n.KMS(), inStore))
-	}
-	s.Shell(later)
-	s.Shell("keyward admin rotate-root-key --adopt")
-	s.Nodes[0].CheckRecords()
-	for _, n := range s.Nodes {
-		s.Must(s.Use(n.KMS(), inStore))
-		s.MustCreate(n)
-	}
-}
+// without sends nothing to a node during a restart, like a load balancer.
+func (r *traffic) without(n *keywardtest.Installation, restart func()) {
+	r.t.Helper()
 
-// besideOldHsm tries what an HSM of 0.3.0 does not know: closing, and inserting a key. It returns the command that is refused.
-func (s *site) besideOldHsm(old *node) (restore string) {
-	s.Shell(createAlice + createPair)
-	said := s.Shell(`keyward admin backup --database "$DATABASE" --seal-key "$SEAL_KEY" --to move.kwb --close 2>&1
-		keyward admin reopen --database "$DATABASE" --seal-key "$SEAL_KEY"`)
-	if !strings.Contains(said, "warning: HSMs running an earlier release still accept") {
-		s.Errorf("backup --close: %s", said)
-	}
-	s.Await("the installation to open", func() bool { _, err := s.Create(s.Nodes[0].KMS()); return err == nil })
-	s.Shell(alice + "delete --filter attr.label=later-private")
-	before := old.HSMs()
-	restore = "keyward admin restore-keys --label later-private --cluster " + *s.Cluster().ClusterId
-	// The command calls the HSM with the first address, which is never that of zone c. That HSM asks the others.
-	if said := s.Shell("fails " + restore + " 2>&1"); !strings.Contains(said, "HSM "+before[0].ID+" has an earlier release: upgrade its machine first") {
-		s.Errorf("restore-keys: %s", said)
-	}
-	if after := old.HSMs(); !slices.Equal(before, after) {
-		s.Errorf("the old machine had the processes %v, and has %v", before, after)
-	}
-	return restore
+	r.change(func() {
+		at := slices.Index(r.nodes, n)
+		r.nodes = slices.Delete(r.nodes, at, at+1)
+	})
+	restart()
+	r.change(func() { r.nodes = append(r.nodes, n) })
 }

@@ -3,7 +3,6 @@
 package nodes
 
 import (
-	"database/sql"
 	"io"
 	"net/http"
 	"strings"
@@ -31,15 +30,6 @@ func TestExternalKeyStore(t *testing.T) {
 	proxy, database, ctx := xkstest.Start(t), postgrestest.Database(t, ""), t.Context()
 	nodes := keywardtest.Nodes(t, database, 2, keywardtest.Options{Args: proxy.Flags(t)})
 	first := nodes[0].KMS()
-
-	db, err := sql.Open("pgx", database)
-	must.Do(t, err)
-	defer func() { must.Do(t, db.Close()) }()
-	must.Value(db.Exec(`INSERT INTO node (id) VALUES ('earlier')`))(t) // as earlier releases join
-	if _, err := first.CreateCustomKeyStore(ctx, xkstest.Store("Outside")); err == nil || !strings.Contains(err.Error(), "Upgrade all nodes first") {
-		t.Fatalf("beside an earlier release: %v", err)
-	}
-	must.Value(db.Exec(`DELETE FROM node WHERE id = 'earlier'`))(t)
 
 	store, err := first.CreateCustomKeyStore(ctx, xkstest.Store("Outside"))
 	must.Do(t, err)

@@ -256,7 +256,7 @@ func TestForgedMessages(t *testing.T) {
 	}
 	s.CheckRecords()
 
-	s.edit(`INSERT INTO node (id, seal, client_key, proof) VALUES ('intruder', 0, 'fingerprint', '')`)
+	s.edit(`INSERT INTO node (id, schema, seal, client_key, proof) VALUES ('intruder', 9999, 0, 'fingerprint', '')`)
 	s.edit(`CREATE FUNCTION forge() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN NEW.report := NEW.report || ' '; RETURN NEW; END $$;
 		CREATE TRIGGER forge BEFORE UPDATE ON hsm_report FOR EACH ROW EXECUTE FUNCTION forge(); UPDATE hsm_report SET report = report`)
 	for _, record := range []string{"hsm_call ", "node intruder", "hsm_report hsm-"} {

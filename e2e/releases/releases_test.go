@@ -117,9 +117,8 @@ func TestRequireProofs(t *testing.T) {
 	i, _ := open(t, unpack(t, "testdata/fe556900-serve.tar.gz"))
 	const start = `fails timeout 60 keyward serve --require-proofs --database "$DATABASE" --seal-key "$SEAL_KEY" --listen 127.0.0.1:0 2>&1`
 	keywardtest.WantTexts(t, i.Shell("", start, ""), "integrity protection is not enabled")
-	adopt := `psql -q "$DATABASE" -c "INSERT INTO node (id, seal, trial) VALUES ('0.5.0', 1, '{}')"; fails keyward admin rotate-root-key --adopt 2>&1
-		psql -q "$DATABASE" -c "DELETE FROM node WHERE id = '0.5.0'"; keyward admin rotate-root-key --adopt 2>&1; keyward doctor 2>&1 || true`
-	keywardtest.WantTexts(t, keywardtest.Unwrap(i.Shell("", adopt, "")), "not changed: a node with version 0.5.0 or earlier is running", "Start each node with --require-proofs")
+	const adopt = `keyward admin rotate-root-key --enable-integrity 2>&1; keyward doctor 2>&1 || true`
+	keywardtest.WantTexts(t, keywardtest.Unwrap(i.Shell("", adopt, "")), "Start each node with --require-proofs")
 	i.Stop()
 	strict := i.Join(strings.TrimSpace(i.Shell("", `echo "$DATABASE"`, "")), keywardtest.Options{Args: []string{"--require-proofs"}})
 	out := strict.Shell("", "keyward doctor 2>&1 || true", "")
@@ -161,7 +160,7 @@ func TestFolderOfNewerRelease(t *testing.T) {
 	if err := i.Ready(); err == nil {
 		t.Error("it starts")
 	}
-	for _, want := range []string{"keyward: the installation was changed by a newer version of keyward", "\nhint: reinstall the newer version, or "} {
+	for _, want := range []string{"keyward: the installation was changed by a newer version of keyward", "\nhint: install the newer version, or "} {
 		if !strings.Contains(i.Log(), want) {
 			t.Errorf("%q is not in:\n%s", want, i.Log())
 		}

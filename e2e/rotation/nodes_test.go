@@ -5,7 +5,6 @@ package rotation
 import (
 	"database/sql"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
@@ -74,14 +73,6 @@ keyward admin seal add --database "$DATABASE" --seal-key "$SEAL_KEY" --new-seal-
 		var out operator.RotateRootKeyOutput
 		must.Do(t, operatorclient.New(a.Config()).Call(t.Context(), "RotateRootKey", &operator.RotateRootKeyInput{}, &out))
 		return *out.Secret
-	}
-
-	for release, seal := range map[string]string{"0.3.0": "NULL", "0.4.0": "1"} {
-		exec("INSERT INTO node (id, seal) VALUES ('earlier', " + seal + ")")
-		if out := a.Shell(dir, "fails keyward admin rotate-root-key 2>&1", ""); !strings.Contains(out, "not changed: a node running an earlier release") {
-			t.Errorf("beside %s: %s", release, out)
-		}
-		exec("DELETE FROM node WHERE id = 'earlier'")
 	}
 
 	// A call that began before the rotation commits late. There is no other key yet, whose change would make PostgreSQL repeat the call.

@@ -87,13 +87,6 @@ func TestStolenDatabase(t *testing.T) {
 	tryAll(t, s, nodeTries, false)
 
 	shell(first, step(t, "rotate"))
-	for release, seal := range map[string]string{"0.3.0": "NULL", "0.4.0": "1"} {
-		must.Get(db.Exec("INSERT INTO node (id, seal) VALUES ('earlier', " + seal + ")"))
-		if out := shell(first, "fails "+step(t, "replace")); !strings.Contains(out, "Nothing was replaced: a node running an earlier release") {
-			t.Errorf("beside %s: %s", release, out)
-		}
-		must.Get(db.Exec("DELETE FROM node WHERE id = 'earlier'"))
-	}
 	out := shell(first, step(t, "replace"))
 	for _, want := range []string{"revoked all sessions: 1\n", "the CA has deactivated and revoked the old ones", "created before that rotation and still work: AKIA"} {
 		if !strings.Contains(out, want) {

@@ -15,7 +15,6 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/cloudtrail"
 	"github.com/aws/aws-sdk-go-v2/service/iam"
 	"github.com/aws/aws-sdk-go-v2/service/iam/types"
-	"github.com/jackc/pgx/v5"
 
 	"keyward/internal/api/operatorclient"
 	"keyward/internal/keywardtest"
@@ -225,25 +224,14 @@ func TestPermissionsOfScripts(t *testing.T) {
 	contains(t, script(moved, ""), "Changed the role Ops")
 }
 
-// TestSecretSurvives takes a client secret through a rolling upgrade, a rotation of the root key, and a restore into the other kind of database.
+// TestSecretSurvives takes a client secret through a rotation of the root key and a restore into the other kind of database.
 func TestSecretSurvives(t *testing.T) {
 	t.Parallel()
 	database, sealKey := postgrestest.Database(t, ""), saved(t, (rand.Text() + rand.Text())[:32])
 	c := &company{Installation: keywardtest.Nodes(t, database, 1, keywardtest.Options{Seal: sealKey})[0], provider: providertest.Start(t)}
 	c.provider.SetPerson("ada", "ops")
-	db := must.Get(pgx.Connect(t.Context(), database))
-	defer func() { _ = db.Close(t.Context()) }()
-	c.Await("the node to try its seal", func() bool {
-		return must.Get(db.Exec(t.Context(), `SELECT FROM node WHERE trial IS NOT NULL`)).RowsAffected() == 1
-	})
 	add := []string{"--url", c.Endpoint, "--client-id", providertest.BasicClientID, "--client-secret-file", saved(t, providertest.ClientSecret), "--group", "ops=Ops"}
-	must.Get(db.Exec(t.Context(), `INSERT INTO node (id, seal) VALUES ('0.4.0', 1)`)) // that release stores no trial
-	contains(t, refused(c.Installation, append([]string{"add", "--issuer", c.provider.Issuer}, add...)...), "earlier release", "Upgrade or stop it")
-	must.Get(db.Exec(t.Context(), `DELETE FROM node WHERE id = '0.4.0'`))
 	c.change("add", add...)
-	if must.Get(db.Exec(t.Context(), `SELECT FROM setting WHERE name = 'oldest schema' AND encode(value, 'escape')::int >= 30`)).RowsAffected() != 1 {
-		t.Error("version 0.4.0 can still open the database")
-	}
 
 	dir := t.TempDir()
 	out := c.Shell(dir, `keyward admin rotate-root-key

@@ -75,14 +75,6 @@ func TestLeaver(t *testing.T) {
 
 	db := must.Get(pgx.Connect(t.Context(), database))
 	defer func() { _ = db.Close(t.Context()) }()
-	c.Await("both nodes to try their seals", func() bool {
-		return must.Get(db.Exec(t.Context(), `SELECT FROM node WHERE trial IS NOT NULL`)).RowsAffected() == 2
-	})
-	must.Get(db.Exec(t.Context(), `INSERT INTO node (id, seal) VALUES ('0.4.0', 1)`)) // that release stores no trial
-	contains(t, refused(c.Installation, "revoke", "--role", "Ops"), "Nothing was revoked", "earlier release")
-	contains(t, refused(c.Installation, "add", "--issuer", c.provider.Issuer, "--unverified-email", "allow"), "upgrade all nodes")
-	must.Get(db.Exec(t.Context(), `DELETE FROM node WHERE id = '0.4.0'`))
-
 	var programs sync.WaitGroup
 	last := make([]aws.Config, 3)
 	for n := range last {

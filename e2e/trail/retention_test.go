@@ -200,21 +200,6 @@ func TestRetentionDays(t *testing.T) {
 	if n := s.encryptEvents(); n != 0 {
 		t.Errorf("the database has %d old events", n)
 	}
-
-	// A rollback keeps the files.
-	records := len(keywardtest.TrailRecords(t, filepath.Join(s.Data, "trail")))
-	current := s.Binary
-	for _, binary := range []string{keywardtest.BinaryOfCommit(t, keywardtest.LastRelease), current} {
-		s.Stop()
-		s.Binary = binary
-		s.Up()
-		must.Do(t, apitest.RoundTrip(t.Context(), s.KMS(), *s.key, []byte("text")))
-		s.sh("keyward admin trail deliver")
-	}
-	s.sh("keyward admin trail verify")
-	if now := len(keywardtest.TrailRecords(t, filepath.Join(s.Data, "trail"))); now <= records {
-		t.Errorf("the log files had %d events, and have %d after a rollback", records, now)
-	}
 }
 
 func TestRetentionWithoutLogFiles(t *testing.T) {

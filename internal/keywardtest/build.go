@@ -38,6 +38,9 @@ func ReleasedBinary(t testing.TB) string { return build(t, false, "") }
 // LastRelease is the commit of the newest release.
 const LastRelease = "79890aa1"
 
+// LastReleaseBinary builds the keyward of LastRelease.
+func LastReleaseBinary(t testing.TB) string { return BinaryOfCommit(t, LastRelease) }
+
 // BinaryOfCommit builds the keyward of an earlier commit. With -trimpath, Go's cache serves although the sources are in a new directory.
 func BinaryOfCommit(t testing.TB, commit string) string {
 	t.Helper()

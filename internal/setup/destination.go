@@ -16,8 +16,8 @@ import (
 	"keyward/internal/systemd"
 )
 
-// The destination has a file of its own, which the units of 0.7.0 do not read. After a rollback,
-// they back up to the directory in backupOptionsFile.
+// The destination has a file of its own. Without it, the units back up to the directory in
+// backupOptionsFile.
 const (
 	destinationFile     = "/etc/keyward/backup-destination"
 	destinationVariable = "KEYWARD_BACKUP_DESTINATION"

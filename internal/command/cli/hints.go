@@ -63,7 +63,8 @@ func HintFor(err error, args []string) string {
 		return h.hint
 	}
 	if errors.Is(err, sqlstore.ErrNewSchema) {
-		return "reinstall the newer version, or restore the data directory and database from before the upgrade"
+		return "install the newer version, or restore the backup from before the upgrade: " +
+			"docs/operations/upgrading.md#go-back"
 	}
 	if denied, ok := errors.AsType[*os.PathError](err); ok && errors.Is(err, os.ErrPermission) {
 		if owner := OtherOwner(denied.Path); owner != "" {

@@ -11,12 +11,11 @@ import (
 	"keyward/internal/services/cloudtrail"
 )
 
-// A deferred segment uses only columns that release 0.7.0 knows, so a rollback needs no migration,
-// and every copy of a segment includes its summary:
+// A deferred segment has no columns of its own:
 //
 //   - ids holds the summary, which its length distinguishes from a list of event IDs.
-//   - indexed = 0 and counted = -1 make that release compute the terms and the key uses from the
-//     records, but not count the minutes again. It leaves the summary, which is then ignored.
+//   - indexed = 0 and counted = -1 mark it. In a segment that is already indexed, a summary is
+//     ignored.
 const (
 	deferredCounted = -1
 

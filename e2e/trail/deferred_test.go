@@ -4,7 +4,6 @@ package trail
 
 import (
 	"database/sql"
-	"path/filepath"
 	"testing"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -18,71 +17,7 @@ import (
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/must"
 	"keyward/internal/storage/postgrestest"
-	"keyward/internal/storage/sqlite"
 )
-
-// withoutSummaries is 0.7.0, the last release that cannot read deferred segments.
-const withoutSummaries = "5bf31325"
-
-func TestRollbackWithDeferredEvents(t *testing.T) {
-	t.Parallel()
-	earlier := keywardtest.BinaryOfCommit(t, withoutSummaries)
-	i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty"}})
-	current := i.Binary
-
-	path := sqlite.URI(filepath.Join(i.Data, "keyward.db"), "mode=ro&_pragma=busy_timeout(10000)")
-	u := newKeyUser(t, i, must.Get(sql.Open("sqlite", path)))
-
-	startAs := func(binary string) {
-		i.Binary = binary
-		i.Up()
-	}
-
-	u.useUntilDeferred(i)
-	i.Stop()
-	if u.deferred() {
-		t.Error("a clean shutdown left deferred events")
-	}
-	startAs(earlier)
-	u.check(i)
-
-	i.Stop()
-	startAs(current)
-	u.useUntilDeferred(i)
-	i.Kill()
-	startAs(earlier)
-	u.checkLastUse(i)
-	i.Await("the earlier release to index the events", func() bool { return !u.deferred() })
-	u.check(i)
-
-	i.Stop()
-	startAs(current)
-	u.check(i)
-}
-
-func TestNothingIsDeferredBesideAnEarlierNode(t *testing.T) {
-	t.Parallel()
-	earlier := keywardtest.BinaryOfCommit(t, withoutSummaries)
-	url := postgrestest.Database(t, "")
-	node := keywardtest.Nodes(t, url, 1, keywardtest.Options{})[0]
-	u := newKeyUser(t, node, must.Get(sql.Open("pgx", url)))
-
-	u.useUntilDeferred(node)
-	old := node.Join(url, keywardtest.Options{Binary: earlier})
-	u.checkLastUse(old)
-	node.Await("the events to be indexed", func() bool { return !u.deferred() })
-
-	for range 3 {
-		u.use(node)
-		if u.deferred() {
-			t.Error("events were deferred")
-		}
-		u.check(old)
-	}
-
-	old.Stop()
-	u.useUntilDeferred(node)
-}
 
 func TestBackupHasDeferredEvents(t *testing.T) {
 	t.Parallel()
