@@ -88,7 +88,7 @@ func (r repository) git(args ...string) {
 
 func (r repository) setRelease(number, date string) {
 	r.Helper()
-	r.write("internal/command/cli/version.go", "package cli\nconst Release = \""+number+"\"\n")
+	r.write("internal/base/version/version.go", "package version\nconst Release = \""+number+"\"\n")
 	r.write("CHANGELOG.md", "## "+number+" ("+date+")\n")
 	r.git("add", ".")
 	r.git("commit", "--message", "Change the release")

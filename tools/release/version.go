@@ -14,13 +14,13 @@ import (
 // describeVersion reads the release's number and the commit, and derives the version. Only the unchanged commit with the tag "v" and
 // the number is the release.
 func (r *release) describeVersion() error {
-	code, err := os.ReadFile(filepath.Join(r.source, "internal/command/cli/version.go"))
+	code, err := os.ReadFile(filepath.Join(r.source, "internal/base/version/version.go"))
 	if err != nil {
 		return err
 	}
 	number := regexp.MustCompile(`(?m)^const Release = "(.+)"$`).FindSubmatch(code)
 	if number == nil {
-		return errors.New("internal/command/cli/version.go has no constant Release")
+		return errors.New("internal/base/version/version.go has no constant Release")
 	}
 	r.number = string(number[1])
 	modified, err := r.describeCommit()
@@ -67,7 +67,7 @@ func (r *release) isTagged() (bool, error) {
 	}
 	earlier, err := r.git("tag", "--merged=HEAD", "--list", tag)
 	if earlier != "" {
-		return false, fmt.Errorf("an earlier commit is the release %s: set the next version in internal/command/cli/version.go", r.number)
+		return false, fmt.Errorf("an earlier commit is the release %s: set the next version in internal/base/version/version.go", r.number)
 	}
 	return false, err
 }
