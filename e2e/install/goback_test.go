@@ -27,8 +27,11 @@ func TestGoBack(t *testing.T) {
 		` + upgradePackage + decryptOld + "decrypts new; decrypts new-hsm; decrypts rotated")
 
 	t.Log("going back")
-	const answers = "$(cat before) --yes --passphrase-file paper"
-	h.t.Log(h.sh(strings.ReplaceAll(upgradeGuide(t, "go-back"), "BACKUP", answers)))
+	unattended := strings.NewReplacer(
+		"keyward admin backup", "KEYWARD_SERVICE=keyward keyward admin backup",
+		"BACKUP", "$(cat before) --yes --passphrase-file paper",
+	)
+	t.Log(h.sh(unattended.Replace(upgradeGuide(t, "go-back"))))
 	h.sh("keyward version", keywardtest.LastRelease)
 	h.upgradeShell(decryptOld + `fails decrypts new; fails decrypts rotated
 		new_key between; new_hsm_key between-hsm
