@@ -285,7 +285,7 @@ func TestAlertsOfNodes(t *testing.T) {
 	await("MachineAway") // and no other, once the node has taken the leases
 	mustShow(t, dashboard(t, "Nodes of keyward serve"), scrape(t, node))
 	mustBeDocumented(t, scrape(t, node))
-	node.Shell(t.TempDir(), `keyward admin forget-machine "$(hostname)"`, "")
+	node.Shell(t.TempDir(), `keyward admin remove-hsm-host "$(hostname)"`, "")
 	for _, step := range []struct {
 		standbys string
 		alerts   []string

@@ -142,7 +142,7 @@ func TestContinuousBackupsOutlastBucketOutage(t *testing.T) {
 	if full := d.files(""); len(full) != 2 {
 		t.Errorf("--keep 2 has left %v", full)
 	}
-	keywardtest.WantTexts(t, d.sh("keyward admin where "+*key+" --s3-config "+server.ConfigFile), d.newest())
+	keywardtest.WantTexts(t, d.sh("keyward admin locate-key "+*key+" --s3-config "+server.ConfigFile), d.newest())
 
 	restored := d.restore(d.to)
 	apitest.CheckDecrypts(t, restored, sealed)

@@ -352,7 +352,7 @@ func TestExposureIsReported(t *testing.T) {
 		t.Errorf("after a backup: %s, %+v", status, check)
 	}
 
-	c.Shell(t.TempDir(), "keyward admin backup-elsewhere --continuous; keyward admin backup-elsewhere", "")
+	c.Shell(t.TempDir(), "keyward admin mute-backup-warnings --continuous; keyward admin mute-backup-warnings", "")
 	_, check = c.doctor("--production")
 	if check.Name != "" || strings.Contains(apitest.Scrape(t, c.Installation), "keyward_backup_unsaved") {
 		t.Errorf("backups are managed elsewhere, but the exposure is reported: %+v", check)

@@ -35,7 +35,7 @@ func TestBackupWithExternalKeyStore(t *testing.T) {
 		}
 	}
 
-	prints(`restore() { keyward admin restore-keys --password-file "$KEYWARD_DATA/ExampleKeyStore/admin-password" --cluster $(keyward admin copies | grep -om1 'cluster-\w*') "$@"; }
+	prints(`restore() { keyward admin restore-keys --password-file "$KEYWARD_DATA/ExampleKeyStore/admin-password" --cluster $(keyward admin cluster-copies | grep -om1 'cluster-\w*') "$@"; }
 (umask 077; echo the passphrase of these backups >passphrase)
 keyward admin backup --to before.kwb --passphrase-file passphrase
 restore

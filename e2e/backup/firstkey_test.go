@@ -28,8 +28,8 @@ func TestWithoutTheFirstKey(t *testing.T) {
 		keyward admin trail follow --as-owner --once --start oldest | grep CreateOwnerSession
 		`
 	i.Shell(dir, `umask 077; echo 'a passphrase on paper' >paper
-		keyward admin hand-over alice --to alice.env
-		(. ./alice.env; fails keyward admin hand-over bob --to bob.env) # would deactivate her key
+		keyward admin transfer-admin alice --to alice.env
+		(. ./alice.env; fails keyward admin transfer-admin bob --to bob.env) # would deactivate her key
 		(. ./alice.env; . "$KEYWARD_DATA/env"; keyward admin list-accounts; keyward doctor --data "$KEYWARD_DATA")
 		`+work, "")
 	i.Stop()
@@ -66,7 +66,7 @@ func TestBackupOfNodesWithoutAnAccessKey(t *testing.T) {
 	database := postgrestest.Start(t).Database(t, "")
 	node := keywardtest.Nodes(t, database, 1, keywardtest.Options{})[0]
 	said := node.Shell(t.TempDir(), `backUp() { keyward admin backup --database "$DATABASE" --seal-key "$SEAL_KEY" --to . --check; }
-		keyward admin hand-over alice --to alice.env; backUp
+		keyward admin transfer-admin alice --to alice.env; backUp
 		unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY; backUp
 		. ./alice.env; keyward doctor --production || echo status $?`, "")
 	keywardtest.WantTexts(t, said, "✓ restore", "✓ access", "! recovery", "! TLS", "status 3")

@@ -61,7 +61,7 @@ func TestProductionRepairsWorkInOrder(t *testing.T) {
 	const asPerson = "source ./NAME.env; "
 	examine(asPerson, "postgres", "storage", "alerts", "events") // DIR is beside the data
 
-	// A person cannot use hand-over to retire the initial access key.
+	// A person cannot use transfer-admin to retire the initial access key.
 	keywardtest.NeedTools(t)
 	i.Shell(dir, asPerson+`aws iam update-access-key --user-name admin --status Active --access-key-id \
 		"$(aws iam list-access-keys --user-name admin --query 'AccessKeyMetadata[0].AccessKeyId' --output text)"`, "")

@@ -42,7 +42,7 @@ as web key generate-asymmetric-pair ec --curve prime256v1 --public-label tls --p
 	i.Await("the deletion", func() bool { return !strings.Contains(l.Run("admin cloudhsm-cli key list"), *deleted.Arn) })
 	l.DeleteMaterial(lost)
 	newer := apitest.EncryptText(t, i, exampletest.CreateKey(t, i))
-	lacking := "keyward admin copies --lacking " + l.BackUp() + " || true" // until its manifest is computed
+	lacking := "keyward admin cluster-copies --missing-from " + l.BackUp() + " || true" // until its manifest is computed
 	i.Await("the backup to lack the key", func() bool { return l.Run(lacking) == name+"\n" })
 
 	negative := &api.RestoreKeysInput{ClusterId: &l.ClusterID, Username: aws.String("admin"), Password: aws.String("password"), NextToken: aws.String("-1")}
@@ -142,11 +142,11 @@ func TestDeletedKeyLeavesCheckpoints(t *testing.T) {
 	exampletest.CreateKey(t, i)
 	keys := strings.Count(l.Run("admin cloudhsm-cli key list"), `"key-reference"`)
 	onlyCheckpoint := func(keys int) bool {
-		return l.Run(`keyward admin copies | awk 'NR > 1 && !/pending deletion/ { print $3, $5 }'`) == fmt.Sprintln("checkpoint", keys)
+		return l.Run(`keyward admin cluster-copies | awk 'NR > 1 && !/pending deletion/ { print $3, $5 }'`) == fmt.Sprintln("checkpoint", keys)
 	}
 	l.Run("keyward clock advance 2m")
 	i.Await("a checkpoint to be the last copy", func() bool {
-		for _, id := range strings.Fields(l.Run(`keyward admin copies | awk '$3 == "backup" && !/pending deletion/ { print $2 }'`)) {
+		for _, id := range strings.Fields(l.Run(`keyward admin cluster-copies | awk '$3 == "backup" && !/pending deletion/ { print $2 }'`)) {
 			_, _ = i.CloudHSM().DeleteBackup(t.Context(), &cloudhsmv2.DeleteBackupInput{BackupId: &id}) // repeated if it stays
 		}
 		return onlyCheckpoint(keys)

@@ -61,7 +61,7 @@ func TestBackupWarning(t *testing.T) {
 
 	i = after("49h")
 	warns("two days after a backup", "This installation has not been backed up since ")
-	i.Shell(t.TempDir(), "keyward admin backup-elsewhere", "")
+	i.Shell(t.TempDir(), "keyward admin mute-backup-warnings", "")
 	warns("if it is backed up elsewhere", "")
 	if strings.Contains(apitest.Scrape(t, i), "keyward_last_backup") {
 		t.Error("the metrics have a time although backups are made elsewhere")

@@ -46,8 +46,8 @@ func TestJSONOfCommands(t *testing.T) {
 	capitalized := regexp.MustCompile(`(?m)^ *"[A-Z]\w*":`)
 	for line, want := range map[string]string{
 		"admin list-accounts":                     `"accountId": "111122223333"`,
-		"admin machines":                          `"error": `,
-		"admin copies":                            `"copies": [`,
+		"admin hsm-hosts":                         `"error": `,
+		"admin cluster-copies":                    `"copies": [`,
 		"admin ready":                             `"ready": true`,
 		"admin records check":                     `"records": []`,
 		"admin lost-changes":                      `"checks": []`,

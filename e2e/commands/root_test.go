@@ -134,6 +134,6 @@ func TestRootCommandsInAUsersDirectory(t *testing.T) {
 	i.Shell(dir, "mv data/cloudhsm-cli .; "+asUser+"ln -s ../cloudhsm-cli data; "+configure+`
 		rm data/cloudhsm-cli; install -d -o 54321 home
 		keyward admin create-account --account 333344445555 --env-file home/env; test -O home/env
-		keyward admin hand-over alice --to data/alice.env
+		keyward admin transfer-admin alice --to data/alice.env
 		`+noRootFiles, "")
 }

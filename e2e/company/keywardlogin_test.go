@@ -66,7 +66,7 @@ func TestKeywardLogin(t *testing.T) {
 		bob.env = append(bob.env, "BROWSER=")
 		bob.signIn("keyward login "+o.Endpoint+" --role KeyUser", browser.confirm).succeeds("Enter the code", "with the role KeyUser")
 		var code string
-		bob.signIn("BROWSER=true keyward login --device --role Auditor", func(link string) string { code = browser.confirm(link); return code }).
+		bob.signIn("BROWSER=true keyward login --remote --role Auditor", func(link string) string { code = browser.confirm(link); return code }).
 			succeeds("Enter the code", "with the role Auditor")
 		bob.run("echo " + code + " | keyward login --remote").fails("response belongs to another sign-in")
 		bob.run("echo " + code[:21] + " | keyward login --remote").fails("the code is incomplete")

@@ -116,7 +116,7 @@ func TestDirectLogin(t *testing.T) {
 		defer func() { _, _ = keyboard.Close(), terminal.Close() }()
 		must.Get(keyboard.WriteString("3\n2\n"))
 		bob.stdin, bob.env = terminal, append(bob.env, "BROWSER=false")
-		bob.login(here+" --device").succeeds("Which role? Which role?", "with the role payroll")
+		bob.login(here+" --remote").succeeds("Which role? Which role?", "with the role payroll")
 		bob.stdin = nil
 		bob.run("cat .aws/config").succeeds("endpoint_url = " + i.Endpoint)
 		bob.run(encrypt).succeeds("CiphertextBlob")

@@ -321,7 +321,7 @@ test('pages', t => examine(t, [
   { name: 'role-revoke', address: 'roles/developer', text: 'Summary', open: page => page.getByRole('button', { name: 'Revoke sessions' }).click() },
 ]))
 
-test('an administrator revokes and readmits a person, and revokes a role', async () => {
+test('an administrator revokes and unblocks a person, and revokes a role', async () => {
   const { open, press, dialog } = keyboardOf(admin)
   const page = await signInPage()
   await signIn(page, 'ada')
@@ -335,8 +335,8 @@ test('an administrator revokes and readmits a person, and revokes a role', async
   await button(page).waitFor()
   await admin.getByRole('row', { name: 'ada@example.com All' }).waitFor()
   await look(admin, 'identity-providers-revoked')
-  await press('Readmit')
-  await press('Readmit', dialog())
+  await press('Unblock')
+  await press('Unblock', dialog())
   await admin.getByText('When someone leaves').waitFor()
   await open('roles/auditor')
   await press('Revoke sessions')

@@ -5,7 +5,7 @@ import { data, keyward, signedIn } from './setup.js'
 
 test('each HSM has its machine beside it, and one of them goes away', async () => {
   keyward('admin', 'create-key-store', 'Payments', '--hsms', '2', '--to', `${data}/payments`)
-  const [, name] = /^([^\s/]+)\S* .* ready /m.exec(keyward('admin', 'machines')) ?? [] // both nodes have it, with a suffix
+  const [, name] = /^([^\s/]+)\S* .* ready /m.exec(keyward('admin', 'hsm-hosts')) ?? [] // both nodes have it, with a suffix
   const page = await signedIn('clusters')
   await page.getByRole('link', { name: /^cluster-/ }).click()
   const rows = page.getByRole('region', { name: 'HSMs' }).getByRole('row').filter({ hasText: name })

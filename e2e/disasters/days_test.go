@@ -136,7 +136,7 @@ func (r *run) passThreeMinutes() {
 	rehearsal.Shell(r.Dir, "keyward clock advance 2m", "")
 	rehearsal.Stop()
 	r.withinAMinute(func() bool {
-		lacking, err := r.paste(`keyward admin copies --lacking "$(keyward admin copies | awk '/latest$/ { print $2 }')"`)
+		lacking, err := r.paste(`keyward admin cluster-copies --missing-from "$(keyward admin cluster-copies | awk '/latest$/ { print $2 }')"`)
 		return err == nil && !strings.Contains(lacking, id)
 	})
 	r.keys.change(func(_ string, k *key) { k.inBackup = true })

@@ -16,7 +16,7 @@ var repairsTrail = regexp.MustCompile(`keyward admin trail repair --.*`)
 // flipEvent flips a bit in a batch of events before the nodes have packed it. The operator reads the output of the nightly backup.
 func (r *run) flipEvent() {
 	r.until("a batch that waits to be packed", func() error {
-		_, _ = r.paste("keyward admin machines") // for its event
+		_, _ = r.paste("keyward admin hsm-hosts") // for its event
 		_, err := r.paste(fmt.Sprintf(postgresTools+`psql --command 'UPDATE audit_batch SET events = set_bit(events, 400, 1 - get_bit(events, 400))
 			WHERE seq = (SELECT max(seq) FROM audit_batch)' '%s' | grep 'UPDATE 1'`, r.Database))
 		if err == nil && r.lookUp() == nil { // another node had read it before

@@ -162,7 +162,7 @@ func (r *run) followSteps(steps []diagnosis.Step) (err error) {
 // awaitHsms waits until all HSMs are active. They return by themselves, unless the doctor says to forget machines.
 func (r *run) awaitHsms() {
 	r.until("the HSMs", func() error {
-		if listed, _ := r.paste("keyward admin machines"); strings.Count(listed, " ready ") != len(r.Nodes) {
+		if listed, _ := r.paste("keyward admin hsm-hosts"); strings.Count(listed, " ready ") != len(r.Nodes) {
 			return fmt.Errorf("the machines are\n%s", listed)
 		}
 		if c := r.Cluster(); c.State == hsmtypes.ClusterStateActive && r.Active() == len(c.Hsms) {

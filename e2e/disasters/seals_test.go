@@ -100,7 +100,7 @@ func (r *run) sealWithOwnHsms() {
 		return err == nil
 	}
 	if !try(`keyward cloudhsm-cli configure-cli --hsm-ca-cert payments/customerCA.crt --cluster-id `+r.cluster+
-		` --machines "$(keyward admin machines | awk 'NR > 1 { print $2 }' | sort -u | paste -sd,)"`) ||
+		` --machines "$(keyward admin hsm-hosts | awk 'NR > 1 { print $2 }' | sort -u | paste -sd,)"`) ||
 		!try(fmt.Sprintf("keyward device check '%s' --create-key", uri)) {
 		r.Fatal("the HSMs cannot be used as a device")
 	}

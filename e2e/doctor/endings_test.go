@@ -13,10 +13,10 @@ import (
 	"keyward/internal/keywardtest"
 )
 
-// endings returns the kinds and states of `doctor --endings`, such as "way-back at risk".
+// endings returns the kinds and states of `doctor --expirations`, such as "way-back at risk".
 func endings(t *testing.T, i *keywardtest.Installation, variables ...string) (all []string) {
 	t.Helper()
-	out, _ := run(t, i, variables, "doctor", "--endings", "--json")
+	out, _ := run(t, i, variables, "doctor", "--expirations", "--json")
 	var report diagnosis.Report
 	if err := json.Unmarshal([]byte(out), &report); err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -45,7 +45,7 @@ aws kms schedule-key-deletion --key-id $key > /dev/null; echo $key`, ""))
 	}
 	keywardtest.WantTexts(t, metrics(), `keyward_ending_remaining_seconds{kind="key-deletion",state="due"} 2.59`)
 	_, blind := user(t, i, "blind", fmt.Sprintf(everythingBut, "kms:DescribeKey"))
-	if out, _ := run(t, i, blind, "doctor", "--endings"); strings.Contains(out, key) {
+	if out, _ := run(t, i, blind, "doctor", "--expirations"); strings.Contains(out, key) {
 		t.Errorf("a user sees a key without permission:\n%s", out)
 	}
 	tenant := i.Shell("", `account=$(keyward admin create-account --account 444455556666)

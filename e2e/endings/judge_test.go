@@ -39,7 +39,7 @@ type failure struct {
 
 var sample = regexp.MustCompile(`(?m)^(keyward_\w+)(?:\{(.*)\})? (\S+)$`)
 
-// observe runs the doctor as an operator does, without --endings, and scrapes the endpoints.
+// observe runs the doctor as an operator does, without --expirations, and scrapes the endpoints.
 func (l *life) observe(s site, age time.Duration) observation {
 	seen := observation{age: age, samples: map[string]string{"wall_time": fmt.Sprint(l.now().Unix())}}
 	doctor := exec.CommandContext(l.t.Context(), l.i.Binary, "doctor", "--json")

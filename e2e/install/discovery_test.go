@@ -13,7 +13,7 @@ import (
 func (h host) runEverydayCommands(unit string) {
 	h.t.Helper()
 	for _, command := range []string{
-		"status", "console", "clock", "admin ready", "admin list-accounts", "admin copies", "admin sign-in list",
+		"doctor", "console", "clock", "admin ready", "admin list-accounts", "admin cluster-copies", "admin sign-in list",
 		"admin create-account --account 222233334444", "admin records check", "admin rotate-root-key",
 		"admin seal add --new-seal-passphrase-file paper", "admin seal add --new-seal-key spare.key",
 		"admin seal list --seal-key spare.key", "admin seal list --json", "admin reopen",
@@ -51,8 +51,8 @@ func TestCommandsFindTheService(t *testing.T) {
 	h := newQuickHost(t, newNetwork(t), "")
 	h.sh(writePaper + oldGuideSeal + "systemctl enable --now keyward")
 
-	h.fails(1, "keyward admin hand-over alice --to alice.env", "requires confirmation")
-	handOver := h.onTerminal("keyward admin hand-over alice --to alice.env")
+	h.fails(1, "keyward admin transfer-admin alice --to alice.env", "requires confirmation")
+	handOver := h.onTerminal("keyward admin transfer-admin alice --to alice.env")
 	handOver.answer("[y/N]", "yes")
 	keywardtest.WantTexts(t, handOver.finish(), "is inactive")
 	h.fails(1, "grep ACCESS_KEY /var/lib/keyward/env")

@@ -139,7 +139,7 @@ func moveToNodes(app application, first, second, services host) {
 			t.Errorf("%s is at risk:\n%s", risk[1], report)
 		}
 	}
-	first.sh(asAlice+"keyward admin machines; keyward admin seal list", "kms2", "passphrase")
+	first.sh(asAlice+"keyward admin hsm-hosts; keyward admin seal list", "kms2", "passphrase")
 	first.sh("keyward admin trail deliver; keyward admin trail verify")
 }
 

@@ -56,7 +56,7 @@ func TestProduction(t *testing.T) {
 	first.sh(guide(t, "commands") + "cp --archive /var/backups/keyward /root/backups")
 
 	first.fails(1, "systemctl stop keyward; rm -r /var/lib/keyward; systemctl start keyward")
-	first.fails(4, "test ! -e /var/lib/keyward/root.key; keyward status", "keyward setup --restore")
+	first.fails(4, "test ! -e /var/lib/keyward/root.key; keyward doctor", "keyward setup --restore")
 	first.fails(1, "keyward setup --yes", "keyward setup --restore")
 	first.stop()
 

@@ -88,7 +88,7 @@ func TestScaleOutFailures(t *testing.T) {
 	h.unchanged(func() { h.sh("keyward setup --node --yes") })
 
 	h.sh("cat /etc/keyward/node.yaml", "keys: 77")
-	h.sh("keyward admin machines; keyward admin backup", "kms1")
+	h.sh("keyward admin hsm-hosts; keyward admin backup", "kms1")
 	h.awaitExport()
 	h.fails(1, "keyward up --data /var/lib/keyward", "has moved to PostgreSQL")
 }

@@ -54,7 +54,7 @@ runuser -u keyward -- keyward admin seal add --data /var/lib/keyward --seal-key 
   --new-seal-passphrase-file /etc/keyward/backup-passphrase
 sed -i 's/--keep/--check &/' /etc/default/keyward-backup
 systemctl start keyward-backup
-keyward admin hand-over alice --data /var/lib/keyward --to /root/alice.env
+keyward admin transfer-admin alice --data /var/lib/keyward --to /root/alice.env
 `
 )
 

@@ -34,7 +34,7 @@ func TestCausesUnderLoad(t *testing.T) {
 	keywardtest.NeedTools(t)
 	i := keywardtest.Start(t, keywardtest.Options{})
 	key := *exampletest.CreateKey(t, i)
-	load := exec.Command(i.Binary, "load", "--key-id", key, "--for", "20m")
+	load := exec.Command(i.Binary, "load", "--key-id", key, "--duration", "20m")
 	load.Env = i.Env()
 	output, err := os.Create(filepath.Join(t.TempDir(), "load.txt"))
 	if err != nil {
@@ -125,7 +125,7 @@ func TestCausesUnderLoad(t *testing.T) {
 func exhaustSessions(t *testing.T, i *keywardtest.Installation, key string) {
 	t.Helper()
 	out := i.Shell(t.TempDir(), `
-keyward load --key-id `+key+` --clients 1500 --for 1m > load.txt &
+keyward load --key-id `+key+` --clients 1500 --duration 1m > load.txt &
 until grep -q ok/s load.txt; do sleep 0.1; done
 while jobs %1 > jobs.txt && ! grep -q KMSInternalException load.txt; do
   kill -STOP `+pids(i)+`

@@ -27,7 +27,7 @@ import (
 type whereabouts struct{ exampletest.Terminal }
 
 const (
-	whereIs  = "keyward admin where --seal-key seal.key "
+	whereIs  = "keyward admin locate-key --seal-key seal.key "
 	backUpTo = "keyward admin backup --seal-key seal.key --to "
 	noPlace  = "No known location contains the key"
 )
@@ -152,7 +152,7 @@ func (w whereabouts) awaitSettled(k tracedKey) {
 }
 
 // TestDeletedKeysAreOnlyWhereTheCommandSays imports known material into the default store and into HSMs, deletes both keys, and searches every
-// file. Then it runs the commands that `keyward admin where` prints, after which no file has either key.
+// file. Then it runs the commands that `keyward admin locate-key` prints, after which no file has either key.
 func TestDeletedKeysAreOnlyWhereTheCommandSays(t *testing.T) {
 	t.Parallel()
 	w := startWhereabouts(t)
@@ -285,7 +285,7 @@ func TestWhereAdmitsGaps(t *testing.T) {
 	w.Expect(whereIs+"alias/gone", "specify its ID or ARN", "status 1")
 	w.Expect(whereIs+"tls", "specify its label", "status 1")
 
-	gap("keyward admin where "+unknown, "all backup files: searching them requires the root key")
+	gap("keyward admin locate-key "+unknown, "all backup files: searching them requires the root key")
 	gap("mv files moved; "+whereIs+unknown, "1 backup file(s) for "+filepath.Join(w.Dir, "files"))
 	w.await(unknown+" --purge --files moved", noPlace)
 	w.Expect(whereIs+unknown+" --forget-missing-files", "forgot 1 backup file(s) for "+filepath.Join(w.Dir, "files"))

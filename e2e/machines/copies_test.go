@@ -13,10 +13,12 @@ import (
 	"keyward/internal/diagnosis"
 )
 
-// awaitCopy waits until a line of `admin copies` matches.
+// awaitCopy waits until a line of `admin cluster-copies` matches.
 func (s *site) awaitCopy(pattern string) {
 	s.Helper()
-	s.Await("a copy like "+pattern, func() bool { return regexp.MustCompile(pattern).MatchString(s.Shell("keyward admin copies || true")) })
+	s.Await("a copy like "+pattern, func() bool {
+		return regexp.MustCompile(pattern).MatchString(s.Shell("keyward admin cluster-copies || true"))
+	})
 }
 
 // postgres runs a script with PostgreSQL's programs. $DB is the site's database.
@@ -27,7 +29,7 @@ func (s *site) postgres(script string) {
 
 // forget returns the command that forgets a machine.
 func forget(n *node) string {
-	return `keyward admin forget-machine "$(cat '` + n.Directory + `/host')"`
+	return `keyward admin remove-hsm-host "$(cat '` + n.Directory + `/host')"`
 }
 
 // Commands for a crypto user and her keys.

@@ -49,7 +49,7 @@ func TestFirewall(t *testing.T) {
 		return slices.ContainsFunc(s.Cluster().Hsms, func(h hsmtypes.Hsm) bool { return strings.Contains(aws.ToString(h.StateMessage), cause) })
 	})
 	s.Await("only that machine to be blamed", func() bool {
-		listed := s.Shell("keyward admin machines 2>&1")
+		listed := s.Shell("keyward admin hsm-hosts 2>&1")
 		return strings.Count(listed, " ready ") == 2 && strings.Count(listed, " blocked ") == 1 && strings.Contains(listed, cause) &&
 			regexp.MustCompile(`(?m)^\S+/`+string(id[:6])+` .* blocked `).MatchString(listed)
 	})

@@ -73,7 +73,7 @@ func (s *site) replace(old *node) {
 	if took := time.Since(began); took > 3*15*time.Second {
 		s.Errorf("the new machine had the HSM after %v", took)
 	}
-	s.Shell(`keyward admin forget-machine "$(hostname)"`)
+	s.Shell(`keyward admin remove-hsm-host "$(hostname)"`)
 	thaw()
 	s.Await("the old machine to delete its HSM", func() bool {
 		left, err := os.ReadDir(filepath.Join(old.Directory, "hsms"))
@@ -82,7 +82,7 @@ func (s *site) replace(old *node) {
 	s.AwaitMachines(4)
 	old.Stop()
 	s.AwaitMachines(3)
-	s.Shell(`keyward admin forget-machine "$(hostname)"`)
+	s.Shell(`keyward admin remove-hsm-host "$(hostname)"`)
 	s.Nodes = s.Others(old)
 }
 
@@ -101,12 +101,12 @@ func (s *site) loseAll() {
 	s.AwaitMachines(3)
 	s.Await("the doctor to name the machines", func() bool { return strings.Count(s.Shell("keyward doctor || true"), "remove-hsm-host") == 3 })
 	s.Shell(`
-keyward admin forget-machine "$(hostname)"
-keyward admin forget-machine "$(hostname)"
-fails keyward admin forget-machine "$(hostname)" 2> refused
+keyward admin remove-hsm-host "$(hostname)"
+keyward admin remove-hsm-host "$(hostname)"
+fails keyward admin remove-hsm-host "$(hostname)" 2> refused
 grep -q 'Changes since their latest backups would be lost: cluster-.* has backup-' refused
 grep -q '^hint: .*--accept-loss' refused
-keyward admin forget-machine "$(hostname)" --accept-loss`)
+keyward admin remove-hsm-host "$(hostname)" --accept-loss`)
 	s.AwaitUse("after the loss of all machines")
 	if plain, err := s.Nodes[0].KMS().Decrypt(s.Context(), &kms.DecryptInput{CiphertextBlob: box.CiphertextBlob}); err != nil || string(plain.Plaintext) != "old" {
 		s.Errorf("an old ciphertext: %v", err)

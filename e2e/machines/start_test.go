@@ -22,7 +22,7 @@ func TestGettingStarted(t *testing.T) {
 	all := keywardtest.Balance(t, keywardtest.Nodes(t, postgrestest.Database(t, ""), 3, keywardtest.Options{Machines: t.TempDir(), Race: true}))
 	var zones []string
 	all.Await("three machines", func() bool {
-		zones = regexp.MustCompile(`\w +ready`).FindAllString(all.Shell(t.TempDir(), "keyward admin machines", ""), -1)
+		zones = regexp.MustCompile(`\w +ready`).FindAllString(all.Shell(t.TempDir(), "keyward admin hsm-hosts", ""), -1)
 		return len(zones) == 3
 	})
 	if slices.Sort(zones); len(slices.Compact(zones)) != 3 {

@@ -19,7 +19,7 @@ func TestMessages(t *testing.T) {
 		"fails keyward clock advance 1h":                                                "restart it with --dev",
 		"fails keyward admin backup --to night.kwb":                                     "--database URL",
 		"fails keyward admin seal list --database \"$DATABASE\"":                        "--seal-key FILE",
-		"unset AWS_ENDPOINT_URL; fails keyward admin machines":                          "export AWS_ENDPOINT_URL",
+		"unset AWS_ENDPOINT_URL; fails keyward admin hsm-hosts":                         "export AWS_ENDPOINT_URL",
 		"unset AWS_ENDPOINT_URL; fails keyward admin ready":                             "export AWS_ENDPOINT_URL",
 		"echo 'keyStores: [{name: A}]' > seed.yaml; fails keyward admin seed seed.yaml": "keyward admin create-key-store",
 		"echo 'users: [{name: a, accessKey: {id: AKIAEXAMPLEAPP000001, secret: everybody-knows-this-secret}}]' > seed.yaml; " +

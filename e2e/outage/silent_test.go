@@ -68,7 +68,7 @@ func TestCommandsNameSilentNodes(t *testing.T) {
 		{revoke, "Sessions revoked"},
 		{"keyward admin rotate-root-key", "rotated the root key"},
 		{"keyward admin replace-secrets", "revoked all sessions"},
-		{"keyward admin where " + key + onInstallation, "status 75"},
+		{"keyward admin locate-key " + key + onInstallation, "status 75"},
 		{"keyward admin backup --close --to ." + onInstallation, "was not closed"},
 		{"keyward admin recover --replace" + onInstallation, "AWS_ACCESS_KEY_ID"}, // last, because it deletes the test's access key
 	} {

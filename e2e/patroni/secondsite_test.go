@@ -47,7 +47,7 @@ func TestSecondSite(t *testing.T) {
 	s.follow(db1, "replication")
 	s.copyConfiguration(db3, db1)
 	s.createStandby(db3, db1)
-	s.awaitOutput(db1, "keyward admin copies", `checkpoint .* 0 +latest`)
+	s.awaitOutput(db1, "keyward admin cluster-copies", `checkpoint .* 0 +latest`)
 
 	acknowledged := s.startLoad(db2, saved.key)
 	// The next checkpoint is two minutes away, so this key is only in the first site.
@@ -124,15 +124,15 @@ func (s *sites) goBack(lost ciphertext) {
 	s.createStandby(db1, db3)
 	db2.boot()
 	s.awaitHSMs(db3)
-	s.awaitOutput(db3, "keyward admin copies", ` fork `)
+	s.awaitOutput(db3, "keyward admin cluster-copies", ` fork `)
 	restore := keywardtest.Script(keywardtest.Blocks(s.t, "../../docs/troubleshooting/key-material.md", "restore", "sh"))
 	s.operate(db3, strings.Replace(restore, "CLUSTER-ID", s.cluster, 1))
 	s.awaitDecrypts(db3, lost)
 
 	s.follow(db3, "stop")
 	s.follow(db1, "promote")
-	s.awaitOutput(db1, "keyward admin machines", `db3 .* away`)
-	s.awaitOutput(db1, "keyward admin forget-machine db3 && echo forgotten", "forgotten")
+	s.awaitOutput(db1, "keyward admin hsm-hosts", `db3 .* away`)
+	s.awaitOutput(db1, "keyward admin remove-hsm-host db3 && echo forgotten", "forgotten")
 	s.createStandby(db3, db1)
 	s.awaitHSMs(db1)
 	s.awaitDecrypts(db1, lost)

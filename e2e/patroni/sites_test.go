@@ -75,7 +75,7 @@ func setUpSites(t *testing.T) *sites {
 		Region: variable("AWS_REGION"), HTTPClient: newClient(t, certificate, key),
 		Credentials: credentials.NewStaticCredentialsProvider(variable("AWS_ACCESS_KEY_ID"), variable("AWS_SECRET_ACCESS_KEY"), ""),
 	}
-	s.awaitOutput(db1, "keyward admin machines", `(?s)ready.*ready`)
+	s.awaitOutput(db1, "keyward admin hsm-hosts", `(?s)ready.*ready`)
 	s.store = regexp.MustCompile(`cks-\w+`).FindString(s.operate(db1, "keyward admin create-key-store Payments --hsms 2 --to payments"))
 	s.cluster = *must.Value(s.kms(db1).DescribeCustomKeyStores(t.Context(), &kms.DescribeCustomKeyStoresInput{}))(t).CustomKeyStores[0].CloudHsmClusterId
 	return s

@@ -98,7 +98,7 @@ func createdWithIntegrityTags(archive string) bool {
 func adopt(t *testing.T, i *keywardtest.Installation, dir string) {
 	t.Helper()
 	keywardtest.WantTexts(t, i.Shell(dir, `keyward doctor 2>&1 || true`, ""), "keyward admin rotate-root-key --enable-integrity")
-	const script = `adopt() { keyward admin rotate-root-key --adopt "$@" 2>&1; }
+	const script = `adopt() { keyward admin rotate-root-key --enable-integrity "$@" 2>&1; }
 		adopt || adopt --seal-passphrase-file seal-passphrase # a rotation needs each seal of 0.3.0 once`
 	keywardtest.WantTexts(t, i.Shell(dir, script, ""), "Integrity protection is now enabled", "--require-proofs")
 }

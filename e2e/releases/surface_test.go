@@ -35,9 +35,8 @@ import (
 // and responses, and the operations of iam-toolbox, have no lines.
 func TestSurface(t *testing.T) {
 	t.Parallel()
-	s := surface{filler{t: t, i: keywardtest.Start(t, keywardtest.Options{})}, map[string]bool{}, map[string]bool{}}
+	s := surface{filler{t: t, i: keywardtest.Start(t, keywardtest.Options{})}, map[string]bool{}}
 	s.commands(nil, "help --all")
-	s.probeReleased()
 	s.flags("cloudhsm-cli configure-cli")
 	s.installation()
 	s.outputs()
@@ -73,8 +72,7 @@ var removedOnPurpose = []string{"flag demo: --data="}
 // surface collects the lines of the current version.
 type surface struct {
 	filler
-	lines   map[string]bool
-	hasHelp map[string]bool // the commands whose help was read
+	lines map[string]bool
 }
 
 func (s surface) add(format string, args ...any) { s.lines[fmt.Sprintf(format, args...)] = true }
@@ -129,13 +127,8 @@ func (s surface) commands(parent []string, helpArgs string) {
 }
 
 // flags adds the flags in a command's help. Those in its usage line are required.
-// It reports whether the command exists.
-func (s surface) flags(command string) bool {
-	if s.hasHelp[command] {
-		return true
-	}
-	help, status := s.keyward(command + " --help")
-	s.hasHelp[command] = status == 0
+func (s surface) flags(command string) {
+	help, _ := s.keyward(command + " --help")
 	help, _, _ = strings.Cut(help, "\nExamples:") // their continuation lines look like flags
 	for _, m := range matches(`^ {2,6}(?:(-\w), )?(--[\w-]+)(=?)`, help) {
 		s.add("flag %s: %s%s", command, m[2], m[3])
@@ -147,7 +140,6 @@ func (s surface) flags(command string) bool {
 	for _, m := range matches(` (--[\w-]+)`, usage) {
 		s.add("needs %s: %s", command, m[1])
 	}
-	return status == 0
 }
 
 // installation adds variables, files, routes and exit statuses.

@@ -19,7 +19,7 @@ func newNodes(t *testing.T, flags ...string) *site {
 	options := keywardtest.Options{Machines: t.TempDir(), Args: append(flags, "--dev")}
 	all := keywardtest.Balance(t, keywardtest.Nodes(t, postgrestest.Database(t, ""), 3, options))
 	dir := t.TempDir()
-	all.Await("three hosts", func() bool { return strings.Count(all.Shell(dir, "keyward admin machines", ""), " ready ") == 3 })
+	all.Await("three hosts", func() bool { return strings.Count(all.Shell(dir, "keyward admin hsm-hosts", ""), " ready ") == 3 })
 	all.Shell(dir, "HOME=$PWD keyward admin create-key-store "+storeName+" --hsms 3 --to "+storeName, "")
 	return openSite(t, all, dir, dir)
 }

@@ -113,8 +113,8 @@ func TestLeaver(t *testing.T) {
 	contains(t, restored.roles(token), "has revoked the sign-in")
 
 	contains(t, must.Get(admin(c.Installation, "list")), "revoked:      ada@example.com since")
-	contains(t, refused(c.Installation, "readmit", "--person", "eve"), "No revocation exists", "sign-in list")
-	must.Get(admin(c.Installation, "readmit", "--person", "ADA@example.com"))
+	contains(t, refused(c.Installation, "unblock", "--person", "eve"), "No revocation exists", "sign-in list")
+	must.Get(admin(c.Installation, "unblock", "--person", "ADA@example.com"))
 	contains(t, c.roles(token), "has revoked the tokens")
 }
 

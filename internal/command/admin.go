@@ -12,12 +12,12 @@ import (
 
 // adminCommand is `keyward admin …`.
 type adminCommand struct {
-	CreateStore hsms.CreateKeyStore  `cmd:"" group:"hsms" name:"create-key-store" help:"Create a CloudHSM key store and its HSM cluster."`
-	Machines    hsms.MachinesCommand `cmd:"" group:"hsms" help:"List the HSM hosts of a multi-node installation."`
-	Copies      hsms.CopiesCommand   `cmd:"" group:"hsms" help:"List cluster backups and checkpoints, with key counts."`
+	CreateStore   hsms.CreateKeyStore `cmd:"" group:"hsms" name:"create-key-store" help:"Create a CloudHSM key store and its HSM cluster."`
+	HSMHosts      hsms.HSMHosts       `cmd:"" group:"hsms" name:"hsm-hosts" help:"List the HSM hosts of a multi-node installation."`
+	ClusterCopies hsms.ClusterCopies  `cmd:"" group:"hsms" help:"List cluster backups and checkpoints, with key counts."`
 
 	Ready             doctor.ReadyCommand   `cmd:"" group:"repair" help:"Exit with status 0 if keyward is ready for requests."`
-	ForgetMachine     hsms.ForgetMachine    `cmd:"" group:"repair" help:"Remove a lost HSM host and recreate its HSMs elsewhere."`
+	RemoveHSMHost     hsms.RemoveHSMHost    `cmd:"" group:"repair" name:"remove-hsm-host" help:"Remove a lost HSM host and recreate its HSMs elsewhere."`
 	AcceptLoss        hsms.AcceptLoss       `cmd:"" group:"repair" help:"Allow an HSM to start despite unrecoverable data loss."`
 	AcceptExternalKey xks.AcceptExternalKey `cmd:"" group:"repair" help:"Resume encryption after an external key was replaced."`
 	RestoreKeys       backups.RestoreKeys   `cmd:"" group:"repair" help:"Restore lost or corrupted keys from backups."`
@@ -33,17 +33,17 @@ type adminCommand struct {
 	SeedSchema    access.SeedSchema     `cmd:"" group:"accounts" help:"Print the JSON Schema for seed files."`
 	Explain       access.ExplainCommand `cmd:"" group:"accounts" help:"Explain why a request would be allowed or denied."`
 	Key           access.KeyCommand     `cmd:"" group:"accounts" help:"List KMS keys, show who can use one, or reset its policy."`
-	HandOver      access.HandOver       `cmd:"" group:"accounts" name:"hand-over" help:"Replace the initial access key with your own admin user."`
+	TransferAdmin access.TransferAdmin  `cmd:"" group:"accounts" help:"Replace the initial access key with your own admin user."`
 	OpenSession   access.OpenSession    `cmd:"" group:"accounts" help:"Use a seal to work in another account for an hour."`
 	Recover       access.RecoverCommand `cmd:"" group:"accounts" help:"Create a root user access key if you are locked out."`
 	Env           access.EnvCommand     `cmd:"" group:"accounts" help:"Print the variables of an env file for a shell."`
 
-	Backup    backups.BackupCommand   `cmd:"" group:"backup" help:"Back up a running installation to an encrypted file."`
-	Restore   backups.RestoreCommand  `cmd:"" group:"backup" help:"Restore or verify a backup."`
-	RootKey   seals.RestoreRootKey    `cmd:"" group:"backup" name:"restore-root-key" help:"Restore only a lost or outdated root key."`
-	Reopen    backups.ReopenCommand   `cmd:"" group:"backup" help:"Accept requests again after \"admin backup --close\"."`
-	Where     backups.WhereCommand    `cmd:"" group:"backup" help:"Show where copies of a key remain, and until when."`
-	Elsewhere backups.BackupElsewhere `cmd:"" group:"backup" name:"backup-elsewhere" help:"Turn off warnings about missing backups."`
+	Backup             backups.BackupCommand      `cmd:"" group:"backup" help:"Back up a running installation to an encrypted file."`
+	Restore            backups.RestoreCommand     `cmd:"" group:"backup" help:"Restore or verify a backup."`
+	RootKey            seals.RestoreRootKey       `cmd:"" group:"backup" name:"restore-root-key" help:"Restore only a lost or outdated root key."`
+	Reopen             backups.ReopenCommand      `cmd:"" group:"backup" help:"Accept requests again after \"admin backup --close\"."`
+	LocateKey          backups.LocateKey          `cmd:"" group:"backup" help:"Show where copies of a key remain, and until when."`
+	MuteBackupWarnings backups.MuteBackupWarnings `cmd:"" group:"backup" help:"Turn off warnings about missing backups."`
 
 	Seal          seals.SealCommand    `cmd:"" group:"seals" help:"Manage what unlocks the root key, such as a TPM."`
 	RotateRootKey seals.RotateRootKey  `cmd:"" group:"seals" help:"Rotate the root key, which encrypts all stored secrets."`

@@ -3,30 +3,28 @@ package command
 import (
 	"testing"
 
+	"github.com/alecthomas/kong"
+
 	"keyward/internal/command/cli"
 )
 
-func TestAliasesComplete(t *testing.T) {
-	for typed, want := range map[string]string{
-		"admin hsm-h":                "hsm-hosts\n",
-		"admin mach":                 "machines\n",
-		"admin copies --mi":          "--missing-from\n",
-		"admin cluster-copies --lac": "--lacking\n",
-		"admin copies --lacking -":   "",
-	} {
-		if got, _, _ := keyward(t, "propose "+typed); got != want {
-			t.Errorf("%s: got %q, want %q", typed, got, want)
+// The help and the completion do not show aliases. "keyward setup" copies server settings by name,
+// and would silently drop one that used an alias.
+func TestCommandsAndFlagsHaveOneName(t *testing.T) {
+	var check func(command *kong.Node)
+	check = func(command *kong.Node) {
+		if len(command.Aliases) > 0 {
+			t.Errorf("%s has an alias", invocation(command))
 		}
-	}
-}
-
-// "keyward setup" copies server settings by name, and would silently drop one that used an alias.
-func TestServerSettingsHaveNoAliases(t *testing.T) {
-	for _, command := range NewParser(cli.Env{}).Model.Leaves(true) {
 		for _, flag := range command.Flags {
-			if len(flag.Aliases) > 0 && cli.FlagNamed(command.Flags, "config") != nil {
-				t.Errorf("%s --%s has an alias", cli.CommandPath(command), flag.Name)
+			if len(flag.Aliases) > 0 {
+				t.Errorf("%s --%s has an alias", invocation(command), flag.Name)
 			}
 		}
+		for _, child := range command.Children {
+			check(child)
+		}
 	}
+
+	check(NewParser(cli.Env{}).Model.Node)
 }

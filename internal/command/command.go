@@ -60,7 +60,7 @@ type commands struct {
 	Console access.ConsoleCommand `cmd:"" group:"run" meant:"ui,web,dashboard,browser" help:"Print a sign-in link for the web console."`
 
 	Admin  adminCommand         `cmd:"" group:"manage" help:"Manage backups, accounts, the root key and the audit log."`
-	Doctor doctor.Command       `cmd:"" group:"manage" meant:"diagnose,check,fix" help:"Diagnose and repair keyward, or custom key stores on AWS."`
+	Doctor doctor.Command       `cmd:"" group:"manage" meant:"diagnose,check,fix,status" help:"Diagnose and repair keyward, or custom key stores on AWS."`
 	Wait   hsms.WaitCommand     `cmd:"" group:"manage" meant:"await,poll" help:"Wait for a key store, cluster, HSM or backup to reach a state."`
 	Login  access.LoginCommand  `cmd:"" group:"manage" meant:"signin,sign-in,sso,auth" help:"Get credentials for the AWS CLI and SDKs through single sign-on."`
 	Logout access.LogoutCommand `cmd:"" group:"manage" meant:"signout,sign-out" help:"Sign out of the single sign-on session on this host."`
@@ -80,7 +80,6 @@ type commands struct {
 	Help       helpCommand       `cmd:"" group:"other" help:"Show help for a command."`
 	Version    versionCommand    `cmd:"" group:"other" help:"Print the version."`
 
-	Status           doctor.Command          `cmd:"" hidden:"" help:"An alias of \"doctor\"."`
 	Hsm              servers.HSMCommand      `cmd:"" hidden:"" help:"Run one software HSM. \"up\" and \"serve\" start this command."`
 	LoginCredentials access.LoginCredentials `cmd:"" hidden:"" help:"Print single sign-on credentials. The AWS CLI and SDKs run this command."`
 	RecordStartup    hosts.RecordStartup     `cmd:"" hidden:"" help:"Save the settings of a service that has started. The systemd units run this command."`
@@ -123,7 +122,6 @@ func NewParser(env cli.Env) *kong.Kong {
 		kong.Exit(func(code int) { panic(cli.ExitStatus(code)) }),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true}),
 		kong.Help(printHelp),
-		kong.PostBuild(acceptStandardNames),
 		kong.ValueFormatter(flagHelp),
 		kong.TypeMapper(reflect.TypeFor[time.Duration](), kong.MapperFunc(cli.ReadDuration)),
 		flagvalue.DecimalNumbers(),

@@ -68,7 +68,6 @@ func (c *proposeCommand) Run(env cli.Env, app *kong.Kong) error {
 	}
 	before = slices.DeleteFunc(before, func(word string) bool { return word == "=" }) // bash makes --flag=value three words
 	root := app.Model.Node
-	showStandardNames(root)
 	if command, rest := completion.Descend(root, before); command.Name == "cloudhsm-cli" {
 		root, _ = cloudhsmcli.Grammars()
 		before = rest

@@ -34,11 +34,6 @@ func flagHelp(v *kong.Value) string {
 	if name := cli.VariableOf(v); name != "" {
 		notes = append(notes, "environment variable: "+name)
 	}
-	if v.Flag != nil {
-		for _, alias := range v.Flag.Aliases {
-			notes = append(notes, "alias: --"+alias)
-		}
-	}
 	return withNotes(v.Help, notes...)
 }
 
@@ -86,17 +81,13 @@ func printHelp(options kong.HelpOptions, parsed *kong.Context) error {
 		return printFullHelp(options, parsed)
 	}
 
-	showStandardNames(root)
 	return printOverview(parsed.Stdout, command)
 }
 
 // printFullHelp lists subcommands at every depth.
 func printFullHelp(options kong.HelpOptions, parsed *kong.Context) error {
-	root := parsed.Model.Node
-	path := cli.CommandPath(cmp.Or(parsed.Selected(), root))
+	path := cli.CommandPath(cmp.Or(parsed.Selected(), parsed.Model.Node))
 
-	showStandardNames(root)
-	moveAliasesToHelp(root)
 	if err := printAligned(options, parsed); err != nil {
 		return err
 	}
@@ -139,16 +130,9 @@ func printOverview(w io.Writer, parent *kong.Node) error {
 	return err
 }
 
-// moveAliasesToHelp mentions each command's aliases in its summary. kong would otherwise print them
-// in the usage line, which could then not be copied.
-func moveAliasesToHelp(parent *kong.Node) {
-	for _, command := range parent.Children {
-		for _, alias := range command.Aliases {
-			command.Help = withNotes(command.Help, "alias: "+alias)
-		}
-		command.Aliases = nil
-		moveAliasesToHelp(command)
-	}
+// invocation returns a command's words, starting with "keyward".
+func invocation(command *kong.Node) string {
+	return strings.TrimSpace("keyward " + cli.CommandPath(command))
 }
 
 func printExamples(w io.Writer, script string) error {

@@ -20,7 +20,7 @@ func TestHelpLevels(t *testing.T) {
 		{"admin --help", "Backup and disaster recovery:\n  backup ", "seal add"},
 		{"help --all", "\n  admin seal add ", "login-credentials"},
 		{"help --all admin", "\n  admin seal add ", "xks-proxy"},
-		{"admin machines --help", "Usage: keyward admin hsm-hosts [flags]", "Examples:"},
+		{"admin hsm-hosts --help", "Usage: keyward admin hsm-hosts [flags]", "Examples:"},
 	} {
 		help, _, status := keyward(t, c.line)
 		if status != 0 || !strings.Contains(help, c.shown) || strings.Contains(help, c.omitted) {

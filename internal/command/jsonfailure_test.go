@@ -24,7 +24,7 @@ var requiredArguments = map[string]string{
 	"admin key reset-policy": "alias/app",
 	"admin restore":          "missing.kwb --check",
 	"admin seed":             "missing.yaml --check",
-	"admin where":            "alias/app",
+	"admin locate-key":       "alias/app",
 	"device check":           "missing",
 	"serve":                  "--check --database postgres:///keyward?host=/missing --seal-key missing",
 	"up":                     "--check",

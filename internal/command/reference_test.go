@@ -89,8 +89,6 @@ func generateReference() string {
 	var headings []string
 	grouped := map[string][]*kong.Node{}
 	model := NewParser(cli.Env{}).Model
-	showStandardNames(model.Node)
-	moveAliasesToHelp(model.Node)
 	for _, command := range model.Leaves(true) {
 		heading := strings.TrimSuffix(command.ClosestGroup().Title, ":")
 		if grouped[heading] == nil {

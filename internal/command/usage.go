@@ -17,8 +17,7 @@ import (
 // was recognised.
 func misused(app *kong.Application, args []string, err error) error {
 	command, rest := completion.Descend(app.Node, args)
-	err = withStandardNames(withoutValues(withoutSecrets(err), command, args), command)
-	showStandardNames(app.Node)
+	err = withoutValues(withoutSecrets(err), command, args)
 	if len(rest) > 0 {
 		for _, meant := range command.Children {
 			if slices.Contains(strings.Split(meant.Tag.Get("meant"), ","), rest[0]) {

@@ -17,6 +17,7 @@ func TestHintsAtAdmin(t *testing.T) {
 		"backup --help":   "keyward admin backup",
 		"restore a.kwb":   "keyward admin restore",
 		"seal add":        "keyward admin seal add",
+		"status":          "keyward doctor",
 		"nonsense":        "keyward --help",
 		"up --seed a --b": "keyward up --help",
 	} {
@@ -49,14 +50,14 @@ func TestUsageErrors(t *testing.T) {
 		"key-store delete-orphans Store --key=A B": "commas, as in --key A,B\n",
 		"admin restore-keys --label A B":           "repeat the flag for each value, and quote",
 		"admin restore-keys --file my backup.kwb":  "--file; quote values",
-		"admin machin":                        `did you mean "hsm-hosts"?`,
-		"admin sign-in readmi":                `did you mean "unblock"?`,
-		"admin locate-key":                    "keyward: admin locate-key: specify",
-		"admin cluster-copies --missing-from": "--missing-from needs a value",
-		"admin rotate-root-key --adop":        `did you mean "--enable-integrity"?`,
-		"load --duration soon":                "keyward: --duration: ",
-		"load --dur":                          `one of "--duration"?`,
-		"key-store connect":                   "hint: keyward key-store connect --help",
+		"admin hsm-hots":                           `did you mean "hsm-hosts"?`,
+		"admin sign-in unblok":                     `did you mean "unblock"?`,
+		"admin locate-key":                         "keyward: admin locate-key: specify",
+		"admin cluster-copies --missing-from":      "--missing-from needs a value",
+		"admin rotate-root-key --enable-integrty":  `did you mean "--enable-integrity"?`,
+		"load --duration soon":                     "keyward: --duration: ",
+		"load --dur":                               `did you mean "--duration"?`,
+		"key-store connect":                        "hint: keyward key-store connect --help",
 	} {
 		if _, stderr, status := keyward(t, line); status != 2 || !strings.Contains(stderr, want) {
 			t.Errorf("%s: want status 2 and %q, got %d: %s", line, want, status, stderr)

@@ -92,7 +92,7 @@ func PrepareNode(t testing.TB, database string, o Options) *Installation {
 // HSMs' administrator. Commands of cloudhsm-cli need dir as their HOME.
 func (i *Installation) CreateKeyStore(dir string) string {
 	i.T.Helper()
-	i.Await("three machines", func() bool { return strings.Count(i.Shell(dir, "keyward admin machines", ""), " ready ") == 3 })
+	i.Await("three machines", func() bool { return strings.Count(i.Shell(dir, "keyward admin hsm-hosts", ""), " ready ") == 3 })
 	return regexp.MustCompile(`cks-\w+`).FindString(i.Shell(dir, "HOME=$PWD keyward admin create-key-store Payments --hsms 3 --to payments", ""))
 }
 

@@ -28,7 +28,6 @@ type LoginCommand struct {
 	Provider string  `help:"The identity provider's name, if there are several." absent:"ask" placeholder:"NAME"`
 	Role     string  `help:"The role to assume, if you have several." absent:"ask" placeholder:"NAME"`
 	Remote   bool    `help:"Sign in with a code, in a browser on another machine. This is the default on hosts that have no graphical display."`
-	Device   bool    `help:"The same as --remote."`
 	Port     *uint16 `help:"The port on 127.0.0.1 for the browser redirect, or 0 for any free port. Saved in the profile." absent:"the profile's port, or 0" placeholder:"N"`
 	CABundle string  `name:"ca-bundle" help:"Trust the CA certificates in this PEM file when connecting to keyward." absent:"the profile's CA bundle, or AWS_CA_BUNDLE" placeholder:"FILE"`
 }
@@ -129,7 +128,7 @@ func (c *LoginCommand) signInThroughInstallation(ctx context.Context, env cli.En
 			"if that address belongs to your organization, use it as the URL",
 		)
 	}
-	if c.Remote || c.Device || !hasBrowser(env) && p.port == 0 {
+	if c.Remote || !hasBrowser(env) && p.port == 0 {
 		caller, err = s.SignInRemote(ctx, c.Role, func(address string) (string, error) {
 			_, _ = fmt.Fprintf(env.Stderr, "To sign in with %s, open this page on any machine.\n\n  %s\n\nEnter the code that it shows: ",
 				s.Provider.Name, terminal.Visible(address))

@@ -57,7 +57,7 @@ func (c *LoginCommand) providerTokens(ctx context.Context, env cli.Env, provider
 	if err != nil {
 		return login.Tokens{}, err
 	}
-	switch remote := c.Remote || c.Device; {
+	switch remote := c.Remote; {
 	case remote && !client.HasDeviceFlow():
 		return login.Tokens{}, cli.Hinted(fmt.Errorf("%s does not offer the device flow", provider.Name), "forward a port with ssh -L 4767:127.0.0.1:4767, and use --port 4767 instead")
 	case remote || !hasBrowser(env) && port == 0 && client.HasDeviceFlow():

@@ -30,7 +30,7 @@ type SignInCommand struct {
 	List    signInList    `cmd:"" help:"List identity providers, group-to-role mappings and revoked users."`
 	Remove  signInRemove  `cmd:"" help:"Remove a group's role mappings, or disable sign-in through a provider."`
 	Revoke  signInRevoke  `cmd:"" help:"Revoke the sessions of a user, an identity provider or a role."`
-	Readmit signInReadmit `cmd:"" help:"Allow a revoked user to sign in again."`
+	Unblock signInUnblock `cmd:"" help:"Allow a revoked user to sign in again."`
 }
 
 type signInAdd struct {

@@ -125,24 +125,24 @@ func (c *signInRevoke) report(out *operator.RevokeSessionsOutput) []string {
 	return lines
 }
 
-type signInReadmit struct {
+type signInUnblock struct {
 	Person string `help:"The user name that was passed to \"admin sign-in revoke\"." required:"" placeholder:"NAME"`
 	target.InstallationFlags
 }
 
 // Needs implements target.Command.
-func (*signInReadmit) Needs() target.Needs { return target.Needs{} }
+func (*signInUnblock) Needs() target.Needs { return target.Needs{} }
 
 // Help implements kong.HelpProvider.
-func (*signInReadmit) Help() string {
+func (*signInUnblock) Help() string {
 	return "Earlier sessions and ID tokens stay revoked. Refresh tokens work again, " +
 		"so revoke any stolen tokens at the provider first."
 }
 
-// Run readmits the person.
-func (c *signInReadmit) Run(ctx context.Context, env target.Env) error {
+// Run unblocks the person.
+func (c *signInUnblock) Run(ctx context.Context, env target.Env) error {
 	var out operator.ReadmitPersonOutput
-	if err := c.CallOnce(ctx, env, "readmitting the user", "ReadmitPerson", &operator.ReadmitPersonInput{Person: new(strings.TrimSpace(c.Person))}, &out); err != nil {
+	if err := c.CallOnce(ctx, env, "unblocking the user", "ReadmitPerson", &operator.ReadmitPersonInput{Person: new(strings.TrimSpace(c.Person))}, &out); err != nil {
 		return err
 	}
 	_, err := fmt.Fprintf(env.Stdout, "ID tokens for %s are no longer blocked if they are issued after %s.\n", terminal.Visible(c.Person), out.CutoffTime.UTC().Format(time.RFC3339))

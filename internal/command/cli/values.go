@@ -224,8 +224,7 @@ func SameFile(a, b string) bool {
 	return err == nil && missing == nil && os.SameFile(first, second)
 }
 
-// CommandPath returns a command's words, such as "admin seal add". Use it instead of kong's Path,
-// which inserts aliases in parentheses.
+// CommandPath returns a command's words, such as "admin seal add".
 func CommandPath(command *kong.Node) string {
 	if command.Parent == nil {
 		return ""

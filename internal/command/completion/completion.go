@@ -46,9 +46,6 @@ func Propose(root *kong.Node, before []string, typed string) []string {
 		if strings.HasPrefix(typed, "-") || len(words) == 0 {
 			for _, flag := range flags {
 				words = append(words, "--"+flag.Name)
-				for _, alias := range flag.Aliases {
-					aliases = append(aliases, "--"+alias)
-				}
 			}
 		}
 	}
@@ -73,8 +70,7 @@ func awaitsValue(flags []*kong.Flag, rest []string) *kong.Flag {
 	}
 	name, isFlag := strings.CutPrefix(rest[len(rest)-1], "--")
 	for _, flag := range flags {
-		matches := name == flag.Name || slices.Contains(flag.Aliases, name)
-		if isFlag && matches && !flag.IsBool() {
+		if isFlag && name == flag.Name && !flag.IsBool() {
 			return flag
 		}
 	}

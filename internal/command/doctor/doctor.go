@@ -33,7 +33,7 @@ type Command struct {
 	Region      string `group:"scope" help:"Examine this Region." absent:"the shell's" placeholder:"REGION"`
 	JSON        bool   `name:"json" xor:"output" help:"Print the report as JSON."`
 	Production  bool   `help:"Also check production readiness, including TLS, backups, alerts and seals (the ways to unlock the root key)."`
-	Endings     bool   `name:"expirations" aliases:"endings" help:"List all expiration dates, such as those of certificates, even if they are far in the future. Alias: --endings."`
+	Expirations bool   `help:"List all expiration dates, such as those of certificates, even if they are far in the future."`
 	Watch       bool   `xor:"way" help:"Repeat until all key stores are healthy."`
 	Fix         bool   `xor:"way,output" help:"Run the repair steps, asking for confirmation before each. Never deletes anything, except an HSM that it has replaced."`
 	NoHsmLogin  bool   `help:"Do not log in to the HSMs, even if CLOUDHSM_ROLE and CLOUDHSM_PIN are set."`
@@ -64,7 +64,7 @@ func (c *Command) Needs() target.Needs {
 func (*Command) Help() string {
 	return "The doctor finds the endpoint, Region and credentials the same way as the AWS CLI. " +
 		"If none are configured, or if you specify --data, it reads them from the data directory. " +
-		"In a root shell, it examines the installed service. \"keyward status\" is an alias. " +
+		"In a root shell, it examines the installed service. " +
 		"If you have the keyward:CheckInstallation permission, it also checks the seal, " +
 		"the last backup and the TLS certificate. " +
 		"It mentions other accounts and Regions that report a failure, but only --all examines them. " +
@@ -275,7 +275,7 @@ func (c *Command) addInstallation(
 		found.Unchecked = append(found.Unchecked, diagnosis.Skipped("installation", "the installation",
 			"this requires keyward:CheckInstallation in the management account"))
 	}
-	c.addEndings(ctx, account, found, func(e diagnosis.Ending) bool { return !c.All || !hasScope(e) })
+	c.addExpirations(ctx, account, found, func(e diagnosis.Ending) bool { return !c.All || !hasScope(e) })
 	addLockedKeys(found)
 	found.Installation = diagnosis.LinkManuals(found.Installation)
 

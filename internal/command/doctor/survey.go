@@ -137,7 +137,7 @@ func (c *Command) diagnoseScope(
 		return found, err
 	}
 
-	c.addEndings(ctx, account, &found, func(e diagnosis.Ending) bool {
+	c.addExpirations(ctx, account, &found, func(e diagnosis.Ending) bool {
 		return hasScope(e) && e.Account == found.Account && cmp.Or(e.Region, account.Region) == account.Region
 	})
 	return found, nil

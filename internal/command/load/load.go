@@ -28,11 +28,11 @@ import (
 
 // Load is the configuration of a load.
 type Load struct {
-	KeyID   string        // ID, ARN or alias of a KMS key
-	Clients int           // concurrent calls, 1 to MaxClients
-	For     time.Duration // duration of the load
-	Out     io.Writer     // receives a line per second, and a summary
-	Notes   io.Writer     // receives the key's ARN; may be nil
+	KeyID    string // ID, ARN or alias of a KMS key
+	Clients  int    // concurrent calls, 1 to MaxClients
+	Duration time.Duration
+	Out      io.Writer // receives a line per second, and a summary
+	Notes    io.Writer // receives the key's ARN; may be nil
 }
 
 // MaxClients limits Load.Clients, each of which uses a connection.
@@ -52,7 +52,7 @@ var ErrNoEndpoint = errors.New("the endpoint has not responded for a minute")
 // ErrWrongAnswer is returned by Run if a ciphertext decrypted to a wrong plaintext.
 var ErrWrongAnswer = errors.New("a ciphertext decrypted to the wrong plaintext")
 
-// Run encrypts and decrypts for the duration l.For or until ctx ends. Failed calls are counted in the output; only a wrong
+// Run encrypts and decrypts for l.Duration or until ctx ends. Failed calls are counted in the output; only a wrong
 // plaintext makes Run fail.
 func (l Load) Run(ctx context.Context) error {
 	if l.Clients < 1 || l.Clients > MaxClients {
@@ -62,7 +62,7 @@ func (l Load) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, l.For)
+	ctx, cancel := context.WithTimeout(ctx, l.Duration)
 	defer cancel()
 	seen := newTally()
 	var all sync.WaitGroup

@@ -21,7 +21,7 @@ import (
 
 // RotateRootKey is `keyward admin rotate-root-key`.
 type RotateRootKey struct {
-	Adopt bool `help:"Also enable database integrity protection if it is off. Existing records are trusted as they are, and later tampering is detected."`
+	EnableIntegrity bool `help:"Also enable database integrity protection if it is off. Existing records are trusted as they are, and later tampering is detected."`
 	target.RootKeyFlags
 }
 
@@ -35,7 +35,7 @@ After a compromise, run keyward admin replace-secrets as the last step.
 
 // Needs implements target.Command.
 func (c *RotateRootKey) Needs() target.Needs {
-	return target.Needs{OpensData: true, Destructive: c.Adopt}
+	return target.Needs{OpensData: true, Destructive: c.EnableIntegrity}
 }
 
 // Help implements kong.HelpProvider.
@@ -58,7 +58,7 @@ func (c *RotateRootKey) Run(ctx context.Context, env target.Env) error {
 	}
 	var begun operator.RotateRootKeyOutput
 	operation := "RotateRootKey"
-	if c.Adopt {
+	if c.EnableIntegrity {
 		operation = "AdoptRecords"
 	}
 	if err := i.Perform(ctx, doing, operation, &operator.RotateRootKeyInput{}, &begun); err != nil {
@@ -74,7 +74,7 @@ func (c *RotateRootKey) Run(ctx context.Context, env target.Env) error {
 			"if they were tampered with. Future tampering will be detected.\n"+
 			"Start keyward with --require-proofs from now on, so that it also rejects older, "+
 			"unprotected database dumps.\n")
-	} else if c.Adopt {
+	} else if c.EnableIntegrity {
 		_, _ = fmt.Fprintln(env.Stderr, "Integrity protection was already enabled, so --enable-integrity had no effect.")
 	}
 	for _, warning := range begun.SilentNodes {

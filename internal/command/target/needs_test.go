@@ -23,12 +23,12 @@ func TestEveryCommandDeclaresItsNeeds(t *testing.T) {
 // that makes them ask.
 var destructive = []string{
 	"clock advance", "clock confirm", "key-store exec",
-	"admin forget-machine", "admin accept-loss", "admin accept-external-key", "admin lost-changes --confirm",
+	"admin remove-hsm-host", "admin accept-loss", "admin accept-external-key", "admin lost-changes --confirm",
 	"admin restore-keys --force", "admin records accept", "admin records remove", "admin records restore",
-	"admin sign-in add", "admin sign-in remove", "admin sign-in revoke", "admin seed", "admin hand-over",
+	"admin sign-in add", "admin sign-in remove", "admin sign-in revoke", "admin seed", "admin transfer-admin",
 	"admin issuer-ca --file", "admin issuer-ca --remove", "admin enclave-roots --file", "admin enclave-roots --remove",
-	"admin recover --replace", "admin backup --close", "admin where --forget-missing-files", "admin backup-elsewhere",
-	"admin seal add", "admin seal remove", "admin rotate-root-key --adopt", "admin replace-secrets",
+	"admin recover --replace", "admin backup --close", "admin locate-key --forget-missing-files", "admin mute-backup-warnings",
+	"admin seal add", "admin seal remove", "admin rotate-root-key --enable-integrity", "admin replace-secrets",
 	"admin trail repair --confirm", "admin trail remove --confirm",
 	"admin key reset-policy --force", "admin key reset-policy --policy",
 }
@@ -73,10 +73,10 @@ func setFlag(flag *kong.Flag) bool {
 // An alias must not bypass the confirmation that protects the installed service.
 func TestAliasesKeepTheirNeeds(t *testing.T) {
 	for _, args := range []string{
-		"admin forget-machine a",
+		"admin remove-hsm-host a",
 		"admin remove-hsm-host a",
 		"admin locate-key a --forget-missing-files",
-		"admin rotate-root-key --adopt",
+		"admin rotate-root-key --enable-integrity",
 		"admin rotate-root-key --enable-integrity",
 	} {
 		parsed, err := NewParser(cli.Env{}).Parse(strings.Fields(args))

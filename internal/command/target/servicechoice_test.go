@@ -60,7 +60,7 @@ func TestEveryAdminCommandFindsTheService(t *testing.T) {
 		line := CommandLine{must.Get(kong.Trace(parser, words))}
 		target := must.Get(chooseService(t.Context(), line, env, find))
 
-		operates := slices.Contains([]string{"admin", "doctor", "status", "console", "clock", "key-store"}, words[0])
+		operates := slices.Contains([]string{"admin", "doctor", "console", "clock", "key-store"}, words[0])
 		if want := operates && neverOnService[cli.CommandPath(leaf)] == ""; (target != nil) != want {
 			t.Errorf("%s finds the service: %v; see neverOnService", cli.CommandPath(leaf), !want)
 		}
@@ -99,7 +99,7 @@ func TestOtherInstallationsTakePrecedence(t *testing.T) {
 		{command: "admin rotate-root-key", variable: "AWS_ENDPOINT_URL=http://127.0.0.1:1"},
 		{command: "admin seed file --check"},
 		{command: "doctor", variable: "AWS_REGION=eu-west-1"},
-		{command: "status", variable: "AWS_ACCESS_KEY_ID=AKIAEXAMPLE"},
+		{command: "doctor", variable: "AWS_ACCESS_KEY_ID=AKIAEXAMPLE"},
 		{command: "up"},
 	} {
 		t.Run(test.command, func(t *testing.T) {

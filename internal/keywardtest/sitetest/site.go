@@ -111,7 +111,7 @@ func (s *Site) Await(what string, reached func() bool) {
 // AwaitMachines waits until a number of machines are ready.
 func (s *Site) AwaitMachines(ready int) {
 	s.Helper()
-	s.Await(fmt.Sprint(ready, " machines to be ready"), func() bool { return strings.Count(s.Shell("keyward admin machines"), " ready ") == ready })
+	s.Await(fmt.Sprint(ready, " machines to be ready"), func() bool { return strings.Count(s.Shell("keyward admin hsm-hosts"), " ready ") == ready })
 }
 
 // Cluster returns the key store's cluster. It is empty if the node does not answer.

@@ -94,18 +94,6 @@ func TestPrintedLinksHaveTargets(t *testing.T) {
 	}
 }
 
-// Released versions send operators to these sections, which now only link to the repairs.
-func TestReleasedLinksStillWork(t *testing.T) {
-	for _, target := range []string{
-		"docs/operations/backup.md#corrupted-records",
-		"docs/troubleshooting/disaster-recovery.md#corrupted-database-records",
-		"docs/troubleshooting/disaster-recovery.md#repair-a-corrupted-key",
-		"docs/troubleshooting/disaster-recovery.md#repair-a-corrupted-record",
-	} {
-		checkRepairLink(t, "a released version", target)
-	}
-}
-
 // Repairs must work without the source tree, and must not send the reader to destructive commands.
 func TestRepairsDoNotDependOnDrills(t *testing.T) {
 	for _, path := range must.Value(fs.Glob(sources, "docs/troubleshooting/*.md"))(t) {

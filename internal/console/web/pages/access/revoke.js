@@ -42,24 +42,24 @@ export const RevokeSessions = ({ name, of, onClose }) => html`
     <${WhatStays} />
   <//>`
 
-/** RevokedPeople lists the people who cannot sign in, and revokes and readmits them. */
+/** RevokedPeople lists the people who cannot sign in, and revokes and unblocks them. */
 export function RevokedPeople() {
   const { output, error } = useRead(operation('keyward', 'ListRevokedPeople'))
   const [revoking, setRevoking] = useState(false)
-  const [readmitting, setReadmitting] = useState('')
+  const [unblocking, setUnblocking] = useState('')
   /** @type {import('../../kit/table.js').Column<RevokedPerson>[]} */
   const columns = [
     { name: 'Person', value: ({ Person }) => Person },
     { name: 'Provider', value: ({ ProviderArn }) => ProviderArn?.split(':oidc-provider/')[1] ?? 'All' },
     { name: 'Since', value: row => row.Time.toISOString(), cell: row => html`<${Time} at=${row.Time} />` },
-    { name: 'Action', cell: ({ Person }) => html`<${Button} onClick=${() => setReadmitting(Person)}>Readmit<//>` },
+    { name: 'Action', cell: ({ Person }) => html`<${Button} onClick=${() => setUnblocking(Person)}>Unblock<//>` },
   ]
   return html`
     <${Problem} error=${error} />
     <${Table} title="Revoked people" level=${2} rows=${output?.People} id=${(/** @type {RevokedPerson} */ row) => `${row.Person} ${row.ProviderArn}`} columns=${columns}
       actions=${html`<${Button} onClick=${() => setRevoking(true)}>Revoke a person<//>`} empty="When someone leaves, revoke their access to end their sessions and block sign-in." />
     ${revoking && html`<${RevokePerson} onClose=${() => setRevoking(false)} />`}
-    ${readmitting && html`<${Readmit} person=${readmitting} onClose=${() => setReadmitting('')} />`}`
+    ${unblocking && html`<${Unblock} person=${unblocking} onClose=${() => setUnblocking('')} />`}`
 }
 
 /** @param {{ onClose: () => void }} props */
@@ -70,20 +70,20 @@ function RevokePerson({ onClose }) {
       onCancel=${onClose} onDone=${(/** @type {any[]} */ [output]) => { onClose(); notifyRevoked(output, true) }}>
       <${TextField} label="Person" hint="Email address, user name from the event history, or user ID at the provider. Not case-sensitive." value=${name} onInput=${setName}
         required maxlength=${512} autocomplete="off" />
-      <p>The person's sessions, including chained role sessions, are revoked within a second. They cannot sign in until you readmit them. Disable their account at the provider, too.</p>
+      <p>The person's sessions, including chained role sessions, are revoked within a second. They cannot sign in until you unblock them. Disable their account at the provider, too.</p>
       <${Grace} />
       <${WhatStays} />
     <//>`
 }
 
 /** @param {{ person: string, onClose: () => void }} props */
-function Readmit({ person, onClose }) {
+function Unblock({ person, onClose }) {
   const done = (/** @type {any[]} */ [{ CutoffTime }]) => {
     onClose()
-    notify(`${person} was readmitted.`, html`They can sign in after <${Time} at=${CutoffTime} />.`)
+    notify(`${person} was unblocked.`, html`They can sign in after <${Time} at=${CutoffTime} />.`)
   }
   return html`
-    <${ActionDialog} title=${`Readmit ${person}?`} submit="Readmit" operations=${[operation('keyward', 'ReadmitPerson', { Person: person })]} onCancel=${onClose} onDone=${done}>
+    <${ActionDialog} title=${`Unblock ${person}?`} submit="Unblock" operations=${[operation('keyward', 'ReadmitPerson', { Person: person })]} onCancel=${onClose} onDone=${done}>
       <p>Earlier sessions and ID tokens stay revoked. The person's refresh tokens from the provider will work again, so revoke any compromised tokens at the provider first.</p>
     <//>`
 }

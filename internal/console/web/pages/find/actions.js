@@ -35,7 +35,7 @@ export const creations = [
   { text: 'Create group', parts: ['groups'], also: 'new team' },
   { text: 'Give an application a key', parts: ['application'], also: 'create new user role access key credentials program service' },
   { text: 'Add an identity provider', parts: ['identity-providers'], also: 'sso single sign-on oidc openid login' },
-  { text: 'Revoke a person', parts: ['identity-providers'], also: 'end sessions leaves readmit' },
+  { text: 'Revoke a person', parts: ['identity-providers'], also: 'end sessions leaves unblock' },
   { text: 'Create role', parts: ['roles'], also: 'new' },
   { text: 'Create policy', parts: ['policies'], also: 'new' },
 ]

@@ -17,25 +17,25 @@ import (
 	"keyward/internal/operator"
 )
 
-// CopiesCommand is `keyward admin cluster-copies`.
-type CopiesCommand struct {
-	Lacking string `help:"Print the IDs and aliases of the KMS keys whose key material is missing from this backup." placeholder:"BACKUP-ID"`
+// ClusterCopies is `keyward admin cluster-copies`.
+type ClusterCopies struct {
+	MissingFrom string `help:"Print the IDs and aliases of the KMS keys whose key material is missing from this backup." placeholder:"BACKUP-ID"`
 	cli.JSONFlag
 	target.InstallationFlags
 }
 
 // Needs implements target.Command.
-func (*CopiesCommand) Needs() target.Needs { return target.Needs{} }
+func (*ClusterCopies) Needs() target.Needs { return target.Needs{} }
 
 // Run prints a table.
-func (c *CopiesCommand) Run(ctx context.Context, env target.Env) error {
+func (c *ClusterCopies) Run(ctx context.Context, env target.Env) error {
 	var out operator.ListCopiesOutput
-	if err := c.CallOnce(ctx, env, "listing cluster copies", "ListCopies", &operator.ListCopiesInput{BackupId: operation.Optional(c.Lacking)}, &out); err != nil {
+	if err := c.CallOnce(ctx, env, "listing cluster copies", "ListCopies", &operator.ListCopiesInput{BackupId: operation.Optional(c.MissingFrom)}, &out); err != nil {
 		return err
 	}
 	env.Record(out)
-	if c.Lacking != "" {
-		return c.printLacking(env, out.Copies)
+	if c.MissingFrom != "" {
+		return c.printMissingKeys(env, out.Copies)
 	}
 	table := tabwriter.NewWriter(env.Stdout, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "CLUSTER\tCOPY\tKIND\tCREATED\tKEYS\tMISSING KMS KEYS\tNOTE")
@@ -65,9 +65,9 @@ func (c *CopiesCommand) Run(ctx context.Context, env target.Env) error {
 	return table.Flush()
 }
 
-func (c *CopiesCommand) printLacking(env target.Env, copies []operator.ClusterCopy) error {
+func (c *ClusterCopies) printMissingKeys(env target.Env, copies []operator.ClusterCopy) error {
 	if len(copies) == 0 || copies[0].Keys == nil {
-		return cli.Hinted(fmt.Errorf("cannot determine which keys %s contains", c.Lacking), "keyward admin cluster-copies")
+		return cli.Hinted(fmt.Errorf("cannot determine which keys %s contains", c.MissingFrom), "keyward admin cluster-copies")
 	}
 	var text strings.Builder
 	for _, one := range copies { // clones list their source, too

@@ -18,8 +18,8 @@ import (
 	"keyward/internal/operator"
 )
 
-// WhereCommand is `keyward admin locate-key`.
-type WhereCommand struct {
+// LocateKey is `keyward admin locate-key`.
+type LocateKey struct {
 	Key   string   `arg:"" optional:"" help:"The ID, ARN or alias of a KMS key. For a deleted key, use the ID or ARN."`
 	Label string   `help:"Search all clusters for HSM keys with this label, instead of searching for a KMS key." placeholder:"LABEL"`
 	Files []string `help:"Also search this backup file, or the backup files in this directory. Can be repeated." absent:"the locations that \"admin backup\" has written to" sep:"none" placeholder:"PATH" s3:""`
@@ -34,19 +34,19 @@ type WhereCommand struct {
 }
 
 // Needs implements target.Command.
-func (c *WhereCommand) Needs() target.Needs {
+func (c *LocateKey) Needs() target.Needs {
 	return target.Needs{OpensData: true, Destructive: c.ForgetMissingFiles}
 }
 
 // Help implements kong.HelpProvider.
-func (*WhereCommand) Help() string {
+func (*LocateKey) Help() string {
 	return "Does not delete keys or backups. Reading backup files requires the root key, so specify the installation " +
 		"and seal with the same flags as for \"admin backup\". " +
 		"The exit status is 75 if a location could not be searched."
 }
 
 // Validate is called by the parser.
-func (c *WhereCommand) Validate() error {
+func (c *LocateKey) Validate() error {
 	if (c.Key == "") == (c.Label == "") {
 		return errors.New("specify either a KMS key, or an HSM key with --label LABEL")
 	}
@@ -61,7 +61,7 @@ type whereabouts struct {
 }
 
 // Run prints the places.
-func (c *WhereCommand) Run(ctx context.Context, parsed *kong.Context, env target.Env) error {
+func (c *LocateKey) Run(ctx context.Context, parsed *kong.Context, env target.Env) error {
 	c.next = newFollowUp(parsed)
 	w, err := c.search(ctx, env)
 	if err != nil {
@@ -81,7 +81,7 @@ func (c *WhereCommand) Run(ctx context.Context, parsed *kong.Context, env target
 	return cli.ExitStatus(cli.StatusIncomplete)
 }
 
-func (c *WhereCommand) search(ctx context.Context, env target.Env) (whereabouts, error) {
+func (c *LocateKey) search(ctx context.Context, env target.Env) (whereabouts, error) {
 	i, err := c.Open(ctx, env)
 	if err != nil {
 		return whereabouts{}, err
@@ -106,7 +106,7 @@ func (c *WhereCommand) search(ctx context.Context, env target.Env) (whereabouts,
 	}, nil
 }
 
-func (c *WhereCommand) searchFiles(ctx context.Context, env target.Env, i *target.Connection, located operator.LocateKeyOutput) ([]operator.KeyPlace, error) {
+func (c *LocateKey) searchFiles(ctx context.Context, env target.Env, i *target.Connection, located operator.LocateKeyOutput) ([]operator.KeyPlace, error) {
 	selected, err := c.Selected(env)
 	if err != nil {
 		return nil, err
@@ -228,7 +228,7 @@ func (w whereabouts) conclusion() string {
 }
 
 // FailureDocument lists an unsearched place, because an empty list would suggest that no copy exists.
-func (c *WhereCommand) FailureDocument(err error) any {
+func (c *LocateKey) FailureDocument(err error) any {
 	if !c.JSON {
 		return nil
 	}

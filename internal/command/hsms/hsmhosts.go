@@ -16,17 +16,17 @@ import (
 	"keyward/internal/operator"
 )
 
-// MachinesCommand is `keyward admin hsm-hosts`.
-type MachinesCommand struct {
+// HSMHosts is `keyward admin hsm-hosts`.
+type HSMHosts struct {
 	cli.JSONFlag
 	target.InstallationFlags
 }
 
 // Needs implements target.Command.
-func (*MachinesCommand) Needs() target.Needs { return target.Needs{} }
+func (*HSMHosts) Needs() target.Needs { return target.Needs{} }
 
 // Run prints a table. The faults of machines follow on standard error, because scripts read the table.
-func (c *MachinesCommand) Run(ctx context.Context, env target.Env) error {
+func (c *HSMHosts) Run(ctx context.Context, env target.Env) error {
 	var out operator.ListMachinesOutput
 	if err := c.CallOnce(ctx, env, "listing HSM hosts", "ListMachines", &operator.ListMachinesInput{}, &out); err != nil {
 		return err
@@ -56,25 +56,25 @@ func (c *MachinesCommand) Run(ctx context.Context, env target.Env) error {
 	return nil
 }
 
-// ForgetMachine is `keyward admin remove-hsm-host`.
-type ForgetMachine struct {
+// RemoveHSMHost is `keyward admin remove-hsm-host`.
+type RemoveHSMHost struct {
 	Machine    string `arg:"" help:"The HSM host's ID, or its name as shown by \"admin hsm-hosts\"."`
 	AcceptLoss bool   `help:"Continue even if the lost host held the only up-to-date copy of a cluster's users and keys. The cluster restarts from the newest remaining copy, and later changes are lost."`
 	target.InstallationFlags
 }
 
 // Needs implements target.Command.
-func (*ForgetMachine) Needs() target.Needs { return target.Needs{Destructive: true} }
+func (*RemoveHSMHost) Needs() target.Needs { return target.Needs{Destructive: true} }
 
 // Run removes the machine. Its HSMs appear on other machines of its zone within seconds.
-func (c *ForgetMachine) Run(ctx context.Context, env target.Env) error {
+func (c *RemoveHSMHost) Run(ctx context.Context, env target.Env) error {
 	i, err := c.Open(ctx, env)
 	if err != nil {
 		return err
 	}
 	var before, after operator.ListMachinesOutput
 	_ = i.Call(ctx, "ListMachines", &operator.ListMachinesInput{}, &before) // only for the note; the caller may lack the permission
-	err = i.Perform(ctx, "forgetting "+c.Machine, "ForgetMachine", &operator.ForgetMachineInput{Machine: &c.Machine, AcceptLoss: &c.AcceptLoss}, nil)
+	err = i.Perform(ctx, "removing HSM host "+c.Machine, "ForgetMachine", &operator.ForgetMachineInput{Machine: &c.Machine, AcceptLoss: &c.AcceptLoss}, nil)
 	if err != nil || i.Call(ctx, "ListMachines", &operator.ListMachinesInput{}, &after) != nil {
 		return err
 	}

@@ -15,12 +15,12 @@ import (
 	"keyward/internal/operator"
 )
 
-// addEndings adds the warnings about what ends on a date to a report, or with --expirations the whole list.
-func (c *Command) addEndings(
+// addExpirations adds the warnings about what ends on a date to a report, or with --expirations the whole list.
+func (c *Command) addExpirations(
 	ctx context.Context, account aws.Config, found *diagnosis.Report, belongs func(diagnosis.Ending) bool,
 ) {
 	var listed operator.ListEndingsOutput
-	required := c.Endings
+	required := c.Expirations
 	if account.BaseEndpoint != nil {
 		ctx, cancel := context.WithTimeout(ctx, checksTimeout)
 		defer cancel()
@@ -40,13 +40,13 @@ func (c *Command) addEndings(
 		all = append(all, diagnosis.Ending(e))
 	}
 	all = slices.DeleteFunc(all, func(e diagnosis.Ending) bool { return !belongs(e) })
-	found.Installation = append(found.Installation, found.EndingChecks(all, c.Endings)...)
+	found.Installation = append(found.Installation, found.EndingChecks(all, c.Expirations)...)
 	if listed.Problem != nil {
 		found.Installation = append(found.Installation, diagnosis.Check{
 			Name: diagnosis.CheckEnding, State: diagnosis.StateUnknown, Optional: !required, Text: *listed.Problem,
 		})
 	}
-	if c.Endings {
+	if c.Expirations {
 		found.Endings = all
 	}
 }

@@ -15,18 +15,18 @@ import (
 	"keyward/internal/setup/handover"
 )
 
-// HandOver is `keyward admin transfer-admin`.
-type HandOver struct {
+// TransferAdmin is `keyward admin transfer-admin`.
+type TransferAdmin struct {
 	User string `arg:"" help:"The name of your IAM user. It is created if it does not exist."`
 	To   string `help:"Write the endpoint and the user's new access key to this new file. Load the file into a shell with \"source\". Required, except in a pod of the Helm chart." absent:"print the file's content" placeholder:"FILE"`
 	target.InstallationFlags
 }
 
 // Needs implements target.Command.
-func (*HandOver) Needs() target.Needs { return target.Needs{Destructive: true} }
+func (*TransferAdmin) Needs() target.Needs { return target.Needs{Destructive: true} }
 
 // Help implements kong.HelpProvider.
-func (*HandOver) Help() string {
+func (*TransferAdmin) Help() string {
 	return "Attaches the AdministratorAccess policy to the user, and saves and verifies a new access key. Then " +
 		"deactivates the caller's access key, which must belong to the admin user or the root user, and removes it " +
 		"from the env file. Backups and seed files keep working without the old key. If you lose the new key, " +
@@ -34,7 +34,7 @@ func (*HandOver) Help() string {
 }
 
 // Run replaces the caller's access key by one of a named user.
-func (c *HandOver) Run(ctx context.Context, env target.Env) error {
+func (c *TransferAdmin) Run(ctx context.Context, env target.Env) error {
 	if c.To == "" {
 		return c.printKey(ctx, env)
 	}
@@ -87,7 +87,7 @@ func (c *HandOver) Run(ctx context.Context, env target.Env) error {
 }
 
 // printKey is for pods, which must not keep the key. Nodes have no initial key to deactivate.
-func (c *HandOver) printKey(ctx context.Context, env target.Env) error {
+func (c *TransferAdmin) printKey(ctx context.Context, env target.Env) error {
 	if env.Target.KeepsFiles() {
 		return env.MissingFlag("admin transfer-admin", "--to=FILE")
 	}
