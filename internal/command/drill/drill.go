@@ -29,7 +29,7 @@ type Situation struct {
 	effect effect
 	part   part
 	alone  bool // cannot be combined with any other situation
-	// chosenOnly excludes the situation from surprises, because it does not suit every installation or machine, or is newer than 0.4.0.
+	// chosenOnly excludes the situation from surprises, because it does not suit every installation or machine.
 	chosenOnly bool
 	// changesACL is set if cause changes a network ACL, which other key stores may share.
 	changesACL bool

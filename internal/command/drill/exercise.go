@@ -24,7 +24,7 @@ type Exercise struct {
 	Before Before    `json:"before"`
 }
 
-// Surprise draws one or two situations. The same seed draws the same ones in every release since 0.4.0, so new situations are chosenOnly.
+// Surprise draws one or two situations. The same seed draws the same ones in every installation of this version.
 func Surprise(seed uint64) []*Situation {
 	random := rand.New(rand.NewPCG(seed, 0))
 	all := slices.DeleteFunc(slices.Clone(Situations), func(s *Situation) bool { return s.chosenOnly })

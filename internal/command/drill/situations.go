@@ -48,7 +48,7 @@ var fewerHSMs = []*Situation{
 var others = []*Situation{
 	{
 		Name: "locked-with-quorum", Page: diagnosis.ManualQuorum, Pager: pagerDecrypt,
-		Code: types.ConnectionErrorCodeTypeUserLockedOut, effect: closes, part: users, alone: true, chosenOnly: true,
+		Code: types.ConnectionErrorCodeTypeUserLockedOut, effect: closes, part: users, alone: true,
 		cause: onCluster(lockWithQuorum), undo: onCluster(dismissApprovers),
 		Hints: []string{
 			"The key store is FAILED. Check its ConnectionErrorCode.",

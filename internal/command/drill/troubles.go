@@ -27,9 +27,6 @@ func troubles() (all []*Situation) {
 		if t.Keyless {
 			one.Keyless, one.alone, one.chosenOnly, one.Pager = true, true, true, "The key store cannot be used"
 		}
-		if t.ID == "user-mfa" {
-			one.chosenOnly = true
-		}
 		all = append(all, one)
 	}
 	return all
