@@ -35,7 +35,6 @@ func Diagnose(f Facts) Report {
 	r.ReportedEndings = append(r.findingEndings(), f.anchorEndings()...)
 	r.Account = f.Scope.Account
 	r.Region = f.Scope.Region
-	r.OtherRegions = f.OtherRegions
 	r.Unchecked = append(f.unseenHistory(), f.Skipped...)
 	r.Overloaded = len(f.Overloads) > 0
 	r.Status = r.OverallStatus()

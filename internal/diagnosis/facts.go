@@ -33,9 +33,8 @@ type Facts struct {
 	// has their users and rules. Both are read only if the diagnosis is about all key stores.
 	Standalone []Store
 	Others     []OtherCluster
-	// OtherRegions and Skipped become Report.OtherRegions and Report.Unchecked.
-	OtherRegions []FailingRegion
-	Skipped      []Unknown
+	// Skipped becomes Report.Unchecked.
+	Skipped []Unknown
 	// HistorySince is when the events begin, if the retention or a restore has shortened them.
 	HistorySince time.Time
 	// Overloads has an entry for each overloaded keyward server.

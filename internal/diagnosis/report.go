@@ -31,8 +31,6 @@ type Report struct {
 	LockedKeys []LockedKeyAdvice `json:"lockedKeys,omitempty"`
 	// Overloaded is set if a server was overloaded. The diagnosis then has shorter time limits.
 	Overloaded bool `json:"overloaded,omitempty"`
-	// OtherRegions were not examined, but have failing calls.
-	OtherRegions []FailingRegion `json:"otherRegions,omitempty"`
 	// OtherScopes are in use, but were not examined. Only the doctor fills them in. They do not affect Status.
 	OtherScopes []ScopeSummary `json:"otherScopes,omitempty"`
 	// Unchecked lists skipped optional checks, in addition to those of each key store.
@@ -43,13 +41,6 @@ type Report struct {
 	Warnings []string `json:"warnings,omitempty"`
 	// ReportedEndings identifies the expirations that findings and Warnings already cover.
 	ReportedEndings []EndingRef `json:"reportedEndings,omitempty"`
-}
-
-// FailingRegion counts the cryptographic calls that failed in a Region during the FailureWindow.
-type FailingRegion struct {
-	Region string    `json:"region"`
-	Count  int64     `json:"count"`
-	Last   time.Time `json:"last"`
 }
 
 // Parts returns all that has findings and a repair, in the order of the printed report. The keys in no key store are like a store without an ID.

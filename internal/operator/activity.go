@@ -7,12 +7,11 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"keyward/internal/api/operation"
-	"keyward/internal/diagnosis"
 	"keyward/internal/services/cloudtrail"
 )
 
-// GetActivityInput selects optional parts of the output.
-type GetActivityInput struct{ IncludeOtherRegions *bool }
+// GetActivityInput is empty.
+type GetActivityInput struct{}
 
 // GetActivityOutput sums up the cryptographic calls with the KMS keys of the caller's account and Region.
 type GetActivityOutput struct {
@@ -25,8 +24,6 @@ type GetActivityOutput struct {
 	Failures *Failures          // the latest of the last 24 hours; nil if no call failed
 	// UncountedTime is set while the events of an earlier release are being counted. Minutes and Failures may lack calls up to it.
 	UncountedTime *time.Time
-
-	OtherRegions []diagnosis.FailingRegion // only with IncludeOtherRegions
 }
 
 // MinuteOfActivity counts the cryptographic calls in the trail of the account and Region, including those whose key was not found.
@@ -57,7 +54,7 @@ type DayOfActivity struct {
 }
 
 // getActivity needs no permission on the keys, because the events that the caller may look up reveal more.
-func (s *TrailService) getActivity(ctx context.Context, c *operation.Call, in *GetActivityInput) (*GetActivityOutput, error) {
+func (s *TrailService) getActivity(ctx context.Context, c *operation.Call, _ *GetActivityInput) (*GetActivityOutput, error) {
 	now := s.Clock.Now()
 	first := now.UTC().AddDate(0, 0, 1-usualDays)
 	totals, since, err := s.Trail.DayTotals(ctx, c.Scope, cloudtrail.DayOf(first), cloudtrail.DayOf(now))
@@ -71,10 +68,7 @@ func (s *TrailService) getActivity(ctx context.Context, c *operation.Call, in *G
 	if err := s.addMinutes(ctx, c, out); err != nil {
 		return nil, err
 	}
-	if aws.ToBool(in.IncludeOtherRegions) {
-		out.OtherRegions, err = s.failingRegions(ctx, c, now)
-	}
-	return out, err
+	return out, nil
 }
 
 // addMinutes sets the members of out that are counted by minute.

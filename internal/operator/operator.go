@@ -248,8 +248,6 @@ type Trail interface {
 	Minutes(ctx context.Context, scope arn.Scope, last int64) (all []cloudtrail.Minute, uncounted time.Time, err error)
 	// OtherRegions returns the account's Regions, except that of the scope.
 	OtherRegions(ctx context.Context, scope arn.Scope) ([]string, error)
-	// FailuresInOtherRegions returns the latest failed calls in each of the account's other Regions.
-	FailuresInOtherRegions(ctx context.Context, scope arn.Scope, first, last int64) (map[string]*cloudtrail.Failures, error)
 	// FailuresBetween returns the latest failed calls of a scope within a range of minutes, or nil.
 	FailuresBetween(ctx context.Context, scope arn.Scope, first, last int64) (*cloudtrail.Failures, error)
 	// KeyUses returns who used a key from one day to another, and since when uses are counted.

@@ -30,7 +30,7 @@ func scopeTitle(account, region string) string {
 // checkedScope qualifies a good verdict if the installation has, or may have, more than the report covers.
 func checkedScope(r diagnosis.Report) string {
 	unlisted := slices.ContainsFunc(r.Unchecked, func(u diagnosis.Unknown) bool { return u.Link == diagnosis.CheckScopes })
-	if len(r.OtherScopes)+len(r.OtherRegions) == 0 && !unlisted {
+	if len(r.OtherScopes) == 0 && !unlisted {
 		return ""
 	}
 	return " in account " + cmp.Or(r.Account, "unknown") + ", Region " + r.Region
@@ -39,13 +39,6 @@ func checkedScope(r diagnosis.Report) string {
 // otherScopeSection has an entry for each account and Region that was not examined, but reports a failure.
 func (p *printer) otherScopeSection(r diagnosis.Report) section {
 	failing, quiet := partition(r.OtherScopes, diagnosis.ScopeSummary.Fails)
-
-	for _, other := range r.OtherRegions { // servers up to 0.10.0 report only these
-		listed := func(s diagnosis.ScopeSummary) bool { return s.Account == r.Account && s.Region == other.Region }
-		if !slices.ContainsFunc(failing, listed) {
-			failing = append(failing, diagnosis.ScopeSummary{Account: r.Account, Region: other.Region, FailedCalls: other.Count})
-		}
-	}
 
 	s := section{state: diagnosis.LabelRemark}
 	if len(failing) > 0 {

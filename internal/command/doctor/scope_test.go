@@ -61,7 +61,6 @@ func TestGoodVerdictNamesItsScope(t *testing.T) {
 		"only scope":   {},
 		"quiet team":   {diagnosis.Report{OtherScopes: []diagnosis.ScopeSummary{{Account: team.Account}}}, true, "doctor --all"},
 		"failing team": {diagnosis.Report{OtherScopes: []diagnosis.ScopeSummary{failing}}, true, "--account " + team.Account},
-		"old server":   {diagnosis.Report{OtherRegions: []diagnosis.FailingRegion{{Region: "eu-west-1", Count: 1}}}, true, "--region eu-west-1"},
 		"unlisted":     {diagnosis.Report{Unchecked: []diagnosis.Unknown{{Link: diagnosis.CheckScopes}}}, true, ""},
 	} {
 		c.report.Account = home.Account

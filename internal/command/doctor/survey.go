@@ -112,8 +112,7 @@ func (c *Command) examineScope(ctx context.Context, env target.Env, scope arn.Sc
 		return found.WithError(err)
 	}
 
-	// The survey covers other Regions itself, and an overload affects all scopes alike.
-	found.OtherRegions = nil
+	// An overload affects all scopes alike.
 	if !isOwn {
 		found.Installation = slices.DeleteFunc(found.Installation, func(c diagnosis.Check) bool {
 			return c.Name == diagnosis.CheckOverload

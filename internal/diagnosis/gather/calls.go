@@ -38,23 +38,15 @@ func isUse(e *diagnosis.Event) bool {
 // search is the search for the failed calls that concern a diagnosis.
 type search struct {
 	*gatherer
-	store, key string   // if set, only the keys of this store count, or only the key with this ARN
-	sample     []record // the newest events of some operations
-	suspects   []diagnosis.FailingKey
-	unseen     []diagnosis.Unknown
-	failing    bool // a cryptographic call has failed in the FailureWindow
-	// otherRegions is nil if the endpoint does not report them.
-	otherRegions []failingRegion
+	store, key   string   // if set, only the keys of this store count, or only the key with this ARN
+	sample       []record // the newest events of some operations
+	suspects     []diagnosis.FailingKey
+	unseen       []diagnosis.Unknown
+	failing      bool      // a cryptographic call has failed in the FailureWindow
+	counted      bool      // the endpoint counts calls, so the doctor finds failures in other Regions with ListScopes
 	historySince time.Time // see diagnosis.Facts.HistorySince
 
 	traced map[string]diagnosis.Fact[tracedKey] // by record.keyIDHash
-}
-
-// failingRegion is diagnosis.FailingRegion with the member names of GetActivity.
-type failingRegion struct {
-	Region string
-	Count  int64
-	Last   time.Time
 }
 
 // readCalls reads the failed calls of the last minutes.
@@ -79,10 +71,7 @@ func (g *gatherer) readCalls(ctx context.Context, f *diagnosis.Facts, store stri
 
 	var failed diagnosis.Fact[[]record]
 	if s.wholeRegion() {
-		for _, region := range s.otherRegions {
-			f.OtherRegions = append(f.OtherRegions, diagnosis.FailingRegion(region))
-		}
-		if s.otherRegions == nil {
+		if !s.counted {
 			s.skipped.add(diagnosis.LinkCalls, "failing calls in other Regions", "the endpoint did not report them")
 		}
 
@@ -165,13 +154,11 @@ func (s *search) readCounts(ctx context.Context) error {
 		UncountedTime *time.Time
 		CountedSince  time.Time
 		Time          time.Time
-		OtherRegions  []failingRegion
 	}
-	in := struct{ IncludeOtherRegions bool }{s.wholeRegion()}
-	if err := operatorclient.New(s.AWS).Call(ctx, "GetActivity", &in, &activity); err != nil || len(activity.Days) < 2 {
+	if err := operatorclient.New(s.AWS).Call(ctx, "GetActivity", &struct{}{}, &activity); err != nil || len(activity.Days) < 2 {
 		return errors.Join(err, errors.ErrUnsupported)
 	}
-	s.otherRegions = activity.OtherRegions
+	s.counted = true
 	if activity.Time.Sub(activity.CountedSince) < wholeHistory {
 		s.historySince = activity.CountedSince
 	}
