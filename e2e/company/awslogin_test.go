@@ -34,9 +34,9 @@ type office struct {
 	pages  providerPages
 }
 
-func newOffice(t *testing.T) *office {
+func newOffice(t *testing.T, flags ...string) *office {
 	keywardtest.NeedTools(t)
-	return &office{Installation: keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty", "--tls-self-signed"}})}
+	return &office{Installation: keywardtest.Start(t, keywardtest.Options{Args: append(flags, "--empty", "--tls-self-signed")})}
 }
 
 func manual(t testing.TB, name, language string) string {
@@ -70,7 +70,7 @@ func (o *office) person(t *testing.T, name string) (*laptop, *browser) {
 	}))
 	t.Cleanup(outside.Close)
 	ca := filepath.Join(o.Data, "endpoint.crt")
-	l := newLaptop(t, o.Installation, nil, name)
+	l := newLaptop(t, o.Installation)
 	l.env = append(append(l.env, (&route{url: outside.URL}).env()...), "AWS_CA_BUNDLE="+ca, "BROWSER=true")
 	return l, newBrowser(t, name, o.issuer, o.pages, ca, nil)
 }

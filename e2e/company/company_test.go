@@ -84,7 +84,7 @@ func TestCompany(t *testing.T) {
 	}
 	administrator.Follow(t, page, "administrator")
 
-	ada, route := newLaptop(t, i, provider, "ada"), newRoute(t, adaIP, balancer)
+	ada, route := newLaptop(t, i), newRoute(t, adaIP, balancer)
 	write(t, filepath.Join(ada.home, "root_ca.crt"), read(ca.RootFile))
 	publicKey := sha256.Sum256(must.Get(ca.Served(balancer.Address, hostName)).RawSubjectPublicKeyInfo)
 	ada.env = append(append(ada.env, route.env()...), "TRUSTED_KEY="+base64.StdEncoding.EncodeToString(publicKey[:]))

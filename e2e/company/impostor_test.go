@@ -7,7 +7,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -36,10 +35,6 @@ func newImpostor(t *testing.T, o *office, providers string) *impostor {
 				query.Set("redirect_uri", o.Endpoint+oauth.ConfirmationPath)
 			}
 			http.Redirect(w, r, o.Endpoint+oauth.AuthorizePath+"?"+query.Encode(), http.StatusFound)
-		case r.URL.Path == "/.well-known/openid-configuration":
-			_, _ = fmt.Fprintf(w, `{"issuer":%q,"jwks_uri":%[1]q,"authorization_endpoint":%q,"token_endpoint":%[1]q}`, self, self+oauth.AuthorizePath)
-		case r.Method == http.MethodGet:
-			_, _ = fmt.Fprint(w, `{"keys":[]}`)
 		case strings.HasSuffix(r.Header.Get("X-Amz-Target"), "ListSignInProviders"):
 			_, _ = fmt.Fprintf(w, `{"Region":"us-east-1",%s}`, strings.ReplaceAll(providers, "SELF", self))
 		default:
@@ -68,7 +63,6 @@ func TestFalseInstallation(t *testing.T) {
 	provider.SetPerson("ada", "key-users")
 	// A public client that still accepts redirects to 127.0.0.1 is the worst case.
 	o.Shell(t.TempDir(), "keyward admin sign-in add --url "+o.Endpoint+" --issuer "+o.issuer+" --client-id keyward --group key-users=KeyUser", "")
-	direct := fmt.Sprintf(`"Providers":[{"Name":"Example","Issuer":%q,"ClientId":"keyward","Scopes":["openid","email","groups"]}]`, o.issuer)
 	const itself = `"InstallationProviders":[{"Name":"Example","Url":"SELF"}]`
 	emptyHanded := func(t *testing.T, providers string) *impostor {
 		m := newImpostor(t, o, providers)
@@ -86,8 +80,6 @@ func TestFalseInstallation(t *testing.T) {
 			ada.signIn("keyward login "+emptyHanded(t, itself).url+flag, browser.confirm).fails(`its response is from "`+o.Endpoint, "code was not sent")
 		}
 		ada.run("keyward login --remote " + emptyHanded(t, strings.Replace(itself, "SELF", o.Endpoint, 1)).url).fails("only supports sign-in at " + o.Endpoint)
-		asProvider := emptyHanded(t, `"Providers":[{"Name":"Example","Issuer":"SELF","ClientId":"`+oauth.SameDevice+`","Scopes":["openid"]}]`)
-		ada.signIn("keyward login "+asProvider.url, browser.confirm).fails(`has the issuer "` + o.Endpoint)
 	})
 
 	t.Run("aws login gets no code unless she confirms the real address", func(t *testing.T) {
@@ -103,23 +95,9 @@ func TestFalseInstallation(t *testing.T) {
 		}
 	})
 
-	t.Run("the provider's token opens nothing", func(t *testing.T) {
+	t.Run("keyward login does not sign in at a provider that the server names", func(t *testing.T) {
 		ada, _ := o.person(t, "ada")
-		ada.provider = provider
-		m := newImpostor(t, o, direct)
-		ada.loginInBrowser(m.url, nil).fails("Stop now unless you trust this address")
-		token := regexp.MustCompile(`eyJ[\w.-]+`).FindString(m.loot())
-		if token == "" {
-			t.Fatalf("the false installation got no token: %q", m.loot())
-		}
-		ada.run("aws sts assume-role-with-web-identity --region us-east-1 --endpoint-url " + o.Endpoint +
-			" --role-arn arn:aws:iam::111122223333:role/KeyUser --role-session-name ada@example.com --web-identity-token " + token).fails("InvalidIdentityToken")
-	})
-
-	t.Run("a profile does not go back to the direct sign-in", func(t *testing.T) {
-		ada, browser := o.person(t, "ada")
-		ada.signIn("keyward login "+o.Endpoint+"; keyward logout", browser.confirm).succeeds("Signed out")
-		ada.run("sed -i 's|" + o.Endpoint + "|" + emptyHanded(t, direct).url + "|' .aws/config").succeeds() // as if it had taken over the address
-		ada.run("timeout 60 keyward login").fails("requests your ID token", "keyward_sign_in")
+		direct := fmt.Sprintf(`"Providers":[{"Name":"Example","Issuer":%q,"ClientId":"keyward","Scopes":["openid"]}]`, o.issuer)
+		ada.run("timeout 60 keyward login " + emptyHanded(t, direct).url).fails("--url URL")
 	})
 }

@@ -11,32 +11,28 @@ import (
 	"keyward/internal/keywardtest/providertest"
 )
 
-// TestKeywardLogin moves a provider of version 0.4.0, and signs in through the installation. Its parts run one after the other.
+// TestKeywardLogin adds the URL to a provider that is stored without one, and signs in. Its parts run one after the other.
 func TestKeywardLogin(t *testing.T) {
 	t.Parallel()
 	o, provider := newOffice(t), providertest.Start(t)
 	o.issuer, o.pages = provider.Issuer, provider.SignIn
-	o.Shell(t.TempDir(), "keyward admin sign-in add --issuer "+o.issuer+" --client-id keyward --group key-users=KeyUser --group auditors=Auditor"+allowPayroll, "")
 	credentials, again := "keyward login-credentials "+o.Endpoint, "keyward login "+o.Endpoint+" --profile keyward"
 	provider.SetPerson("ada", "key-users")
 	ada, browser := o.person(t, "ada")
-	ada.provider = provider
 
-	// The profile keeps the port, for providers that compare it.
-	redirect := acmetest.FreeAddress(t)
-	_, port, _ := strings.Cut(redirect, ":")
-	ada.loginInBrowser(o.Endpoint+" --port "+port, nil).succeeds("will receive your ID token from " + o.issuer)
+	o.Shell(t.TempDir(), `
+		aws iam create-open-id-connect-provider --url `+o.issuer+` --client-id-list keyward \
+			--tags Key=keyward:sign-in/client-id,Value=keyward 'Key=keyward:sign-in/scopes,Value=openid email groups'
+		keyward admin sign-in add --issuer `+o.issuer+` --group key-users=KeyUser --group auditors=Auditor`+allowPayroll, "")
+	ada.run("keyward login " + o.Endpoint).fails("keyward admin sign-in add --issuer " + o.issuer + " --url")
+	o.Shell(t.TempDir(), o.typed("add-url", "sh"), "")
+
+	// The profile keeps the port.
+	_, port, _ := strings.Cut(acmetest.FreeAddress(t), ":")
+	ada.signIn("keyward login "+o.Endpoint+" --port "+port, browser.confirm).succeeds("Signed in as ada@example.com, with the role KeyUser")
 	ada.run("keyward logout").succeeds()
-	ada.loginInBrowser("", nil).succeeds("127.0.0.1%3A" + port)
-
-	o.Shell(t.TempDir(), o.typed("move", "sh"), "")
+	ada.signIn("keyward login", browser.confirm).succeeds("127.0.0.1%3A" + port)
 	ada.run(encrypt).succeeds("CiphertextBlob")
-	ada.age(time.Hour)
-	ada.run(credentials).fails(again)
-	ada.signIn("keyward login --port 0", browser.confirm).succeeds("Signed in as ada@example.com, with the role KeyUser")
-	if stored := read(ada.sessionFile()); strings.Contains(stored, `"Issuer":"http`) {
-		t.Errorf("the session is still a direct one: %s", stored)
-	}
 
 	t.Run("renewal and logout", func(t *testing.T) {
 		provider.SetPerson("eve", "key-users")

@@ -9,11 +9,8 @@ import (
 	"fmt"
 	"io"
 	"log"
-	"net/http"
-	"net/url"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -22,7 +19,6 @@ import (
 
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/must"
-	"keyward/internal/keywardtest/providertest"
 	"keyward/internal/keywardtest/shell"
 	"keyward/internal/storage/postgrestest"
 )
@@ -37,16 +33,13 @@ func TestMain(m *testing.M) {
 
 // laptop is a person's machine. It has keyward and the AWS CLI, but no access key.
 type laptop struct {
-	t        *testing.T
-	provider *providertest.Provider
-	person   string
-	home     string
-	env      []string
-	stdin    io.Reader
+	t    *testing.T
+	home string
+	env  []string
 }
 
-func newLaptop(t *testing.T, i *keywardtest.Installation, provider *providertest.Provider, person string) *laptop {
-	l := &laptop{t: t, provider: provider, person: person, home: t.TempDir()}
+func newLaptop(t *testing.T, i *keywardtest.Installation) *laptop {
+	l := &laptop{t: t, home: t.TempDir()}
 	l.env = slices.DeleteFunc(i.Env(), func(variable string) bool {
 		name, _, _ := strings.Cut(variable, "=")
 		return strings.HasPrefix(name, "AWS_") || strings.HasPrefix(name, "KEYWARD_") || strings.HasSuffix(name, "DISPLAY") || name == "BROWSER"
@@ -59,7 +52,7 @@ func (l *laptop) command(script string) *exec.Cmd {
 	ctx, cancel := context.WithTimeout(l.t.Context(), 2*time.Minute)
 	l.t.Cleanup(cancel)
 	bash := exec.CommandContext(ctx, "bash", "-c", shell.Prelude+script)
-	bash.Dir, bash.Env, bash.Stdin = l.home, l.env, l.stdin
+	bash.Dir, bash.Env = l.home, l.env
 	bash.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	bash.Cancel = func() error { return syscall.Kill(-bash.Process.Pid, syscall.SIGKILL) }
 	return bash
@@ -92,31 +85,6 @@ func (l *laptop) run(script string) result {
 	return result{l.t, string(out), err}
 }
 
-// login runs `keyward login` for a direct sign-in without a display, and signs in at the page that it names.
-func (l *laptop) login(args string) result {
-	return l.interact("exec keyward login "+args, func(next func() string) { l.provider.SignInDevice(next(), next(), l.person) })
-}
-
-// loginInBrowser runs `keyward login` for a direct sign-in with a browser. If change is not nil, it changes the provider's answer on its way back.
-func (l *laptop) loginInBrowser(args string, change func(url.Values)) result {
-	browser := filepath.Join(l.home, "browser")
-	l.run(`rm -f link; mkfifo link; printf '#!/bin/sh\necho "$1" >link\n' >browser; chmod +x browser`).succeeds()
-	return l.interact("BROWSER="+browser+" exec keyward login "+args, func(next func() string) {
-		link := next()
-		l.run("cat link").succeeds(link)
-		back := l.provider.SignIn(link, l.person)
-		if query := back.Query(); change != nil {
-			change(query)
-			back.RawQuery = query.Encode()
-		}
-		page := must.Get(http.Get(back.String()))
-		defer func() { _ = page.Body.Close() }()
-		if text := must.Get(io.ReadAll(page.Body)); !strings.Contains(string(text), "close this page") {
-			l.t.Errorf("the browser shows %q", text)
-		}
-	})
-}
-
 // signIn runs a script that prints a link, and types the text that browse returns for it.
 func (l *laptop) signIn(script string, browse func(link string) string) result {
 	command := l.command(script)
@@ -138,11 +106,7 @@ func (l *laptop) abandon(script string, browse func(link string)) {
 	})
 }
 
-func (l *laptop) interact(script string, act func(next func() string)) result {
-	return l.converse(l.command(script), act)
-}
-
-// converse runs a command, and lets act read the links and the indented codes that it prints.
+// converse runs a command, and lets act read the links that it prints.
 func (l *laptop) converse(command *exec.Cmd, act func(next func() string)) result {
 	pipe := must.Get(command.StdoutPipe())
 	command.Stderr = command.Stdout

@@ -16,7 +16,7 @@ export const clientSecret = 'a+b/c=d~e %41:&'
 /** Everybody's password. */
 export const password = 'correct horse'
 /** Matches the redirect URIs of keyward on any port of this machine, and at the address in docs/high-availability/example-deployment.md. */
-const redirectUri = /^(https?:\/\/(127\.0\.0\.1|localhost):\d+|https:\/\/kms\.example\.com)\/(console\/|callback|v1\/callback\/\w+)$/
+const redirectUri = /^(https?:\/\/(127\.0\.0\.1|localhost):\d+|https:\/\/kms\.example\.com)\/(console\/|v1\/callback\/\w+)$/
 
 /** @typedef {{ email?: string, email_verified?: boolean, name?: string, groups?: string[], realm_access?: { roles: string[] } }} Person */
 
@@ -41,7 +41,7 @@ export async function startProvider() {
   const provider = new Provider(issuer, {
     clients: [{
       client_id: clientId, token_endpoint_auth_method: 'none', redirect_uris: ['http://127.0.0.1/callback'],
-      grant_types: ['authorization_code', 'refresh_token', 'urn:ietf:params:oauth:grant-type:device_code'],
+      grant_types: ['authorization_code', 'refresh_token'],
     }, .../** @type {const} */ (['basic', 'post']).map(method => ({
       client_id: `${clientId}-${method}`, client_secret: clientSecret, token_endpoint_auth_method: /** @type {const} */ (`client_secret_${method}`),
       redirect_uris: ['http://127.0.0.1/callback'], grant_types: ['authorization_code', 'refresh_token'],
@@ -55,26 +55,19 @@ export async function startProvider() {
     findAccount: (_, name) => people.has(name)
       ? { accountId: name, claims: use => ({ sub: name, ...(thinTokens && use === 'id_token' ? {} : people.get(name)) }) }
       : undefined,
-    ttl: { AccessToken: 600, IdToken: 600, DeviceCode: 600, Interaction: 600, Grant: 3600, RefreshToken: 3600, Session: 3600 },
+    ttl: { AccessToken: 600, IdToken: 600, Interaction: 600, Grant: 3600, RefreshToken: 3600, Session: 3600 },
     renderError: (context, out) => { context.body = page('Error', `<p>${out.error}</p>`) },
     features: {
       devInteractions: { enabled: false },
       rpInitiatedLogout: { enabled: false },
       revocation: { enabled: true },
-      deviceFlow: {
-        enabled: true,
-        userCodeInputSource: (context, form) => { context.body = page('Enter the code', `${form}<button form="op.deviceInputForm">Continue</button>`) },
-        userCodeConfirmSource: (context, form) => { context.body = page('Confirm the code', `${form}<button form="op.deviceConfirmForm">Continue</button>`) },
-        successSource: context => { context.body = page('The device is signed in', '') },
-      },
     },
   })
   provider.Client.prototype.redirectUriAllowed = uri => redirectUri.test(uri)
 
   provider.use(async (context, next) => {
     await next()
-    const body = /** @type {{ id_token?: string, device_code?: string, interval?: number } | undefined} */ (context.body)
-    if (body?.device_code) body.interval = 1 // second between polls, instead of five
+    const body = /** @type {{ id_token?: string } | undefined} */ (context.body)
     if (body?.id_token && Object.keys(overrides).length) {
       const [header, payload] = body.id_token.split('.')
       const claims = { ...JSON.parse(Buffer.from(payload, 'base64url').toString()), ...overrides }

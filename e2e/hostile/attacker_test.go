@@ -119,7 +119,7 @@ func attackerMain(args []string) error {
 	if err := json.Unmarshal([]byte(args[2]), &target); err != nil {
 		return err
 	}
-	all := slices.Concat(attacks, []attack{signInAttack, browserAttack, insiderAttack}, proxyAttacks, balancerAttacks)
+	all := slices.Concat(attacks, []attack{browserAttack, insiderAttack}, proxyAttacks, balancerAttacks)
 	k := slices.IndexFunc(all, func(a attack) bool { return a.name == args[0] })
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()

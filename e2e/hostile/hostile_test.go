@@ -46,8 +46,7 @@ func TestAttacks(t *testing.T) {
 	for _, attack := range attacks {
 		t.Run(attack.name, func(t *testing.T) { withstand(t, v, users, attack) })
 	}
-	t.Run(signInAttack.name, func(t *testing.T) { floodSignIn(t, v, users, signInAttack, "") })
-	t.Run(browserAttack.name, func(t *testing.T) { floodSignIn(t, v, users, browserAttack, "--url "+v.Endpoint) })
+	t.Run(browserAttack.name, func(t *testing.T) { floodSignIn(t, v, users) })
 	t.Run("forged attestation documents", func(t *testing.T) { forgeDocuments(t, v, users) })
 	users.stop()
 	t.Run("an HSM restarts under attack", func(t *testing.T) { restartUnderAttack(t, v) })

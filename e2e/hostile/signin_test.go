@@ -4,7 +4,6 @@ package hostile
 
 import (
 	"bufio"
-	"encoding/base64"
 	"fmt"
 	"io"
 	"net"
@@ -20,8 +19,8 @@ import (
 	"keyward/internal/services/identity/signin"
 )
 
-// floodSignIn adds a provider that never answers a code, and checks how many requests of strangers reach it. flags are for `sign-in add`.
-func floodSignIn(t *testing.T, v *victim, users *users, attack attack, flags string) {
+// floodSignIn adds a provider that never answers a code, and checks how many requests of strangers reach it.
+func floodSignIn(t *testing.T, v *victim, users *users) {
 	var hangs atomic.Bool
 	var fetches, codes atomic.Int64
 	provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -42,49 +41,23 @@ func floodSignIn(t *testing.T, v *victim, users *users, attack attack, flags str
 	}))
 	defer provider.Close()
 	v.Issuer = provider.URL
-	v.Shell(t.TempDir(), "keyward admin sign-in add --client-id keyward --group ops=Ops --issuer "+provider.URL+" "+flags, "")
+	v.Shell(t.TempDir(), "keyward admin sign-in add --client-id keyward --group ops=Ops --issuer "+provider.URL+" --url "+v.Endpoint, "")
 	hangs.Store(true)
 	fetches.Store(0)
 	began := time.Now()
-	withstand(t, v, users, attack)
+	withstand(t, v, users, browserAttack)
 	seconds := time.Since(began).Seconds()
 	if n := codes.Load(); n == 0 || float64(n) > 60+10*seconds || float64(fetches.Load()) > 2*(1+seconds/10) {
 		t.Errorf("in %.1f seconds, the provider got %d codes and %d requests for its documents", seconds, n, fetches.Load())
 	}
 }
 
-var (
-	signInAttack  = attack{"sign-ins", api, "the identity provider, and connections that wait for it", signIns}
-	browserAttack = attack{"sign-ins in browsers", api, "the identity provider, the database and the disk", browsers}
-)
-
-// signIns calls the operations of a sign-in with made-up codes, and with tokens that name unknown keys.
-func signIns(a *assault) {
-	encode := func(text string) string { return base64.RawURLEncoding.EncodeToString([]byte(text)) }
-	provider := fmt.Sprintf(`{"ProviderId":%q`, strings.TrimPrefix(a.target.Issuer, "http://"))
-	token := encode(`{"alg":"RS256","kid":"\n`+forged+`"}`) + "." + encode(`{"iss":"`+a.target.Issuer+`"}`) + "." + strings.Repeat("A", 16000)
-	calls := [][2]string{
-		{"RedeemSignInCode", provider + `,"Code":"c","Nonce":"n","RedirectUri":"r","CodeVerifier":"` + strings.Repeat("v", 43) + `"}`},
-		{"ListSignInProviders", "{}"},
-		{"BeginSignIn", provider + "}"},
-		{"ListSignInRoles", `{"IdToken":"` + token + `"}`},
-	}
-	a.connect(300, func(c net.Conn) {
-		go hold(c)
-		for k := 0; a.Err() == nil; k++ {
-			call := calls[k%len(calls)]
-			request := head(fmt.Sprintf("Content-Length: %d\r\n\r\n%s", len(call[1]), call[1]))
-			if _, err := io.WriteString(c, strings.Replace(request, "TrentService.Encrypt", "Keyward."+call[0], 1)); err != nil {
-				return
-			}
-			a.rest(200 * time.Millisecond)
-		}
-	})
-}
+var browserAttack = attack{"sign-ins in browsers", api, "the identity provider, the database and the disk", browsers}
 
 // browsers begins sign-ins through the installation, and calls each later step with made-up secrets.
 func browsers(a *assault) {
-	name := signin.CallbackName(strings.TrimPrefix(a.target.Issuer, "http://"))
+	provider := strings.TrimPrefix(a.target.Issuer, "http://")
+	name := signin.CallbackName(provider)
 	query := url.Values{
 		"response_type": {"code"}, "client_id": {oauth.SameDevice}, "redirect_uri": {"http://127.0.0.1:1/"}, "state": {strings.Repeat("s", 256)},
 		"code_challenge_method": {"S256"}, "code_challenge": {strings.Repeat("c", 43)},
@@ -92,6 +65,10 @@ func browsers(a *assault) {
 	secret := strings.Repeat("A", 26) + "." + strings.Repeat("A", 16000)
 	request := func(line, body string) string {
 		return fmt.Sprintf("%s HTTP/1.1\r\nHost: kms.example\r\nCookie: keyward-sign-in=%.26s\r\nContent-Length: %d\r\n\r\n%s", line, secret, len(body), body)
+	}
+	call := func(operation, body string) string {
+		request := head(fmt.Sprintf("Content-Length: %d\r\n\r\n%s", len(body), body))
+		return strings.Replace(request, "TrentService.Encrypt", "Keyward."+operation, 1)
 	}
 	begin := request("GET "+oauth.AuthorizePath+"/"+name+"?"+query, "")
 	requests := []string{
@@ -101,6 +78,8 @@ func browsers(a *assault) {
 		request("POST "+oauth.ConfirmationPath, "answer=yes&ticket="+secret),
 		request("POST "+oauth.TokenPath, `{"grantType":"refresh_token","clientId":"\n`+forged+`","refreshToken":"`+secret+`"}`),
 		request("POST "+oauth.RevokePath, `{"refreshToken":"`+secret+`"}`),
+		call("ListSignInProviders", "{}"),
+		call("BeginSignIn", fmt.Sprintf(`{"ProviderId":%q}`, provider)),
 	}
 	var connections atomic.Int64
 	a.connect(300, func(c net.Conn) {

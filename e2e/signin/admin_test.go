@@ -12,7 +12,6 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -39,7 +38,7 @@ func TestCommand(t *testing.T) {
 		"there is no policy":                      {"--issuer", issuer, "--client-id", "keyward", "--group", "a=A", "--policy", "A=Missing"},
 		"cannot be stored":                        {"--issuer", issuer, "--client-id", "keyward", "--name", "A & B"},
 	} {
-		contains(t, refused(c.Installation, append([]string{"add"}, args...)...), cause)
+		contains(t, refused(c.Installation, append([]string{"add", "--url", c.Endpoint}, args...)...), cause)
 	}
 	if out := must.Get(admin(c.Installation, "list")); out != "" {
 		t.Errorf("after refusals: %s", out)
@@ -50,10 +49,10 @@ func TestCommand(t *testing.T) {
 	must.Get(client.CreateRole(ctx, &iam.CreateRoleInput{RoleName: new("Old"), AssumeRolePolicyDocument: new(original)}))
 	first := []string{"--client-id", "keyward", "--name", "Example Corp", "--group", "ops=old", "--group", "/staff/keys=KeyUser", "--group", "CN=a,OU=b=KeyUser",
 		"--group", "team-*=KeyUser", "--group", "${aws:userid}=KeyUser", "--group", "開発=KeyUser"}
-	contains(t, c.change("add", first...), "Registered the provider", "Created the role KeyUser", "Changed the role Old", c.Endpoint+"/console/", "http://127.0.0.1/callback")
+	c.storeWithoutURL() // its tokens show which roles a group has
+	contains(t, c.change("add", first...), "Created the role KeyUser", "Changed the role Old")
 	contains(t, trust("Old"), own)
-	onlyAdvice := regexp.MustCompile(`^The scopes do not include offline_access.*\n\nRegister these redirect URIs`)
-	if out := c.change("add", first...); !onlyAdvice.MatchString(out) {
+	if out := c.change("add", first...); !strings.HasPrefix(out, "\nWarning: ") {
 		t.Errorf("the repetition changed something:\n%s", out)
 	}
 	contains(t, must.Get(admin(c.Installation, "list")), "Example Corp", "openid email profile groups", "ops=Old", "${aws:userid}=KeyUser", "CN=a,OU=b=KeyUser")
@@ -62,12 +61,12 @@ func TestCommand(t *testing.T) {
 	}
 	provider := "arn:aws:iam::111122223333:oidc-provider/" + c.host()
 	user := provider + ":keyward:ada"
-	contains(t, c.roles(c.token("keys", "/staff", "CN=a", "team-1", "OPS", user)), "has no role")
+	c.hasRoles(c.token("keys", "/staff", "CN=a", "team-1", "OPS", user))
 
 	ops := c.token("ops")
 	c.hasRoles(ops, "Old")
 	c.change("add", "--group", "ops=KeyUser", "--group", "ops=Auditor")
-	c.hasRoles(ops, "Auditor KeyUser")
+	c.hasRoles(ops, "Auditor", "KeyUser")
 	if got := trust("Old"); got != original {
 		t.Errorf("without groups, the trust policy is %s", got)
 	}
@@ -76,7 +75,7 @@ func TestCommand(t *testing.T) {
 	must.Get(client.UpdateAssumeRolePolicy(ctx, &iam.UpdateAssumeRolePolicyInput{RoleName: new("Auditor"), PolicyDocument: &limited}))
 	c.change("add", "--group", "audit=Auditor", "--groups-claim", "roles")
 	contains(t, trust("Auditor"), added, `"keyward:claim/roles":["audit","ops"]`)
-	contains(t, c.roles(ops), `no group in its claim "roles"`)
+	contains(t, c.refusal(ops), `no group in its claim "roles"`)
 	c.change("add", "--groups-claim", "groups")
 	c.hasRoles(ops, "KeyUser")
 	c.change("add", "--group", "ops=KeyUser", "--group", "audit=KeyUser", "--group", "review=Auditor")
@@ -97,9 +96,10 @@ func TestCommand(t *testing.T) {
 	contains(t, refused(c.Installation, "remove", "--issuer", issuer, "--group", "opps"), "nothing was removed", "keyward admin sign-in list")
 	refused(c.Installation, "remove", "--issuer", issuer, "--group=") // as from an unset variable
 	contains(t, c.change("remove"), "Deleted the provider", "sign-in revoke --issuer "+issuer+" --removed", "Changed the role KeyUser: no group")
-	contains(t, c.roles(ops), "No OpenIDConnect provider")
+	contains(t, c.refusal(ops), "No OpenIDConnect provider")
 	contains(t, refused(c.Installation, "remove", "--issuer", issuer), "not a sign-in provider")
-	c.change("add", "--client-id", "keyward", "--group", "ops=Auditor")
+	c.storeWithoutURL()
+	c.change("add", "--group", "ops=Auditor")
 	c.hasRoles(ops, "Auditor")
 
 	jobs := `{"Statement":{"Effect":"Allow","Principal":{"Federated":"` + provider + `"},"Action":"sts:AssumeRoleWithWebIdentity"}}`
@@ -111,7 +111,7 @@ func TestCommand(t *testing.T) {
 
 	// IAM refuses to change a trust policy that names a deleted provider.
 	must.Get(client.UpdateAssumeRolePolicy(ctx, &iam.UpdateAssumeRolePolicyInput{RoleName: new("Jobs"), PolicyDocument: new(strings.Replace(jobs, "Allow", "Deny", 1))}))
-	c.change("add", "--client-id", "keyward", "--group", "ops=Jobs")
+	c.change("add", "--url", c.Endpoint, "--client-id", "keyward", "--group", "ops=Jobs")
 	contains(t, c.change("remove"), "IAM keeps the provider", "Changed the role Jobs: no group")
 }
 
@@ -132,10 +132,10 @@ func TestPrivateAuthority(t *testing.T) {
 		t.Fatal(err)
 	}
 	i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty"}})
-	add := []string{"add", "--issuer", provider.URL, "--client-id", "keyward"}
+	add := []string{"add", "--issuer", provider.URL, "--client-id", "keyward", "--url", i.Endpoint}
 	contains(t, refused(i, add...), "unknown authority; add --ca-file")
 	t.Setenv("SSL_CERT_FILE", authority) // only for the command
-	contains(t, refused(i, add...), "nobody can sign in yet", "sign-in add --ca-file")
+	contains(t, refused(i, add...), "sign-in add --ca-file")
 	t.Setenv("SSL_CERT_FILE", "")
 	contains(t, refused(i, append(add, "--ca-file", os.DevNull)...), "reading the provider's CA in")
 	second := []string{"add", "--issuer", provider.URL + "/second", "--client-id", "keyward", "--ca-file", authority, "--url", i.Endpoint}
@@ -153,7 +153,7 @@ func TestPoliciesWithPaths(t *testing.T) {
 	client := iam.NewFromConfig(c.Config())
 	const document = `{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"kms:ListKeys","Resource":"*"}}`
 	must.Get(client.CreatePolicy(t.Context(), &iam.CreatePolicyInput{PolicyName: new("ViewOnlyAccess"), PolicyDocument: new(document)}))
-	c.change("add", "--client-id", "keyward", "--group", "a=A", "--policy", "A=AWSLambdaBasicExecutionRole",
+	c.change("add", "--url", c.Endpoint, "--client-id", "keyward", "--group", "a=A", "--policy", "A=AWSLambdaBasicExecutionRole",
 		"--policy", "A=ViewOnlyAccess", "--policy", "A=job-function/ViewOnlyAccess")
 	attached := ""
 	for _, p := range must.Get(client.ListAttachedRolePolicies(t.Context(), &iam.ListAttachedRolePoliciesInput{RoleName: new("A")})).AttachedPolicies {

@@ -67,7 +67,6 @@ func TestClientWithASecret(t *testing.T) {
 	client := []string{"add", "--issuer", c.provider.Issuer, "--client-id", providertest.BasicClientID}
 	contains(t, refused(c.Installation, "add", "--issuer", c.provider.Issuer, "--url", c.Endpoint), "needs --client-id", redirect)
 	for cause, args := range map[string][]string{
-		"add --url":                         {"--client-secret-file", saved(t, "a")},
 		"unencrypted":                       {"--url", "http://kms.example.com"},
 		"without a secret (invalid_client)": {"--url", c.Endpoint},
 		"with this secret (invalid_client)": {"--url", c.Endpoint, "--client-secret-file", saved(t, "wrong")},
@@ -147,21 +146,21 @@ func TestUserinfo(t *testing.T) {
 	c.adasLaptop()
 }
 
-// TestMove moves a provider of version 0.4.0 with the doctor's command.
-func TestMove(t *testing.T) {
+// TestAddURL repairs a provider without a URL with the doctor's command.
+func TestAddURL(t *testing.T) {
 	t.Parallel()
 	c, ctx := newCompany(t), t.Context()
 	client, provider := iam.NewFromConfig(c.Config()), "arn:aws:iam::111122223333:oidc-provider/"+c.host()
-	contains(t, c.change("add", "--client-id", "keyward", "--group", "ops=Ops"), "cannot be renewed", "--scopes openid,email,profile,groups,offline_access")
+	c.storeWithoutURL()
+	c.change("add", "--group", "ops=Ops")
 	token := c.token("ops")
 	tagger := must.Get(c.assume(token, "Ops"))
-	code := c.code("ada")
 
 	doctor := func() string { return c.Shell(t.TempDir(), "keyward doctor || true", "") }
 	report := doctor()
-	contains(t, strings.Join(strings.Fields(report), " "), "a rogue server could replay it here", signin.RedirectURI(c.Endpoint, c.host()))
+	contains(t, strings.Join(strings.Fields(report), " "), signin.RedirectURI(c.Endpoint, c.host()))
 	command := regexp.MustCompile(`keyward admin sign-in add(.*\\\n)*.*`).FindString(report)
-	contains(t, c.Shell(t.TempDir(), command, ""), "Stored the client keyward without a secret", "must sign in again", "now request the scope offline_access")
+	contains(t, c.Shell(t.TempDir(), command, ""), "Stored the client keyward without a secret", "now request the scope offline_access")
 	if report := doctor(); strings.Contains(report, "sign-in add") {
 		t.Errorf("after the move: %s", report)
 	}
@@ -179,9 +178,6 @@ func TestMove(t *testing.T) {
 	const moved = "through the installation"
 	_, err := c.assume(token, "Ops")
 	contains(t, err, moved, "keyward login "+c.Endpoint)
-	contains(t, c.roles(token), moved)
-	_, err = c.redeem(code)
-	contains(t, err, moved)
 	earlier := c.adasLaptop()
 	contains(t, c.change("add", "--url", "https://kms.example.com"), "Sessions from the previous URL "+c.Endpoint+" can no longer be renewed")
 	c.change("add", "--url", c.Endpoint)
@@ -204,7 +200,8 @@ func TestPermissionsOfScripts(t *testing.T) {
 	t.Parallel()
 	c := newCompany(t)
 	client := iam.NewFromConfig(c.Config())
-	c.change("add", "--client-id", "keyward", "--group", "ops=Ops")
+	c.storeWithoutURL()
+	c.change("add", "--group", "ops=Ops")
 	key := must.Get(must.Get(c.assume(c.token("ops"), "Ops")).Credentials.Retrieve(t.Context()))
 	allow := func(name, actions string) {
 		must.Get(client.PutRolePolicy(t.Context(), &iam.PutRolePolicyInput{

@@ -67,6 +67,7 @@ func TestLeaver(t *testing.T) {
 	}
 	nodes := keywardtest.Nodes(t, database, 2, keywardtest.Options{Seal: sealKey})
 	c, other := &company{Installation: nodes[0], provider: providertest.Start(t)}, nodes[1]
+	c.storeWithoutURL()
 	c.addRoles()
 	c.provider.OverrideClaims(map[string]any{"email": "Ada@Example.com"})
 	token := c.token("ops")
@@ -110,12 +111,12 @@ func TestLeaver(t *testing.T) {
 		keyward admin restore b.kwb --data data --seal-key "$SEAL_KEY" --original "$DATABASE" 2>&1`, ""),
 		"revocation of bob in account 111122223333: exists only in the original")
 	restored := &company{Installation: keywardtest.Start(t, keywardtest.Options{Data: data, Args: []string{"--seal-key", sealKey}})}
-	contains(t, restored.roles(token), "has revoked the sign-in")
+	contains(t, restored.refusal(token), "has revoked the sign-in")
 
 	contains(t, must.Get(admin(c.Installation, "list")), "revoked:      ada@example.com since")
 	contains(t, refused(c.Installation, "unblock", "--person", "eve"), "No revocation exists", "sign-in list")
 	must.Get(admin(c.Installation, "unblock", "--person", "ADA@example.com"))
-	contains(t, c.roles(token), "has revoked the tokens")
+	contains(t, c.refusal(token), "has revoked the tokens")
 }
 
 // TestLeaverWithOtherNames follows the manual for a person whom the trail calls sub,ada, and who also has an IAM user.
@@ -161,10 +162,11 @@ func TestLeaverWithOtherNames(t *testing.T) {
 func TestRevokeCommands(t *testing.T) {
 	t.Parallel()
 	c := newCompany(t)
-	contains(t, c.addRoles("--name-claim", "email"), "only if the provider has verified", "--unverified-email allow")
+	c.storeWithoutURL()
+	contains(t, c.addRoles("--unverified-email", "refuse"), "only if the provider has verified", "--unverified-email allow")
 	c.provider.OverrideClaims(map[string]any{"email_verified": false})
 	token := c.token("ops")
-	contains(t, c.roles(token), "has not verified the address", "--unverified-email allow")
+	contains(t, c.refusal(token), "has not verified the address", "--unverified-email allow")
 	c.change("add", "--unverified-email", "ignore") // like a provider of 0.4.0
 	contains(t, c.change("add", "--name-claim", "email"), "Other users are named sub,ID")
 	ada := must.Get(c.assume(token, "Ops"))
@@ -194,13 +196,15 @@ func TestRevokeCommands(t *testing.T) {
 	}
 	contains(t, must.Get(admin(c.Installation, "revoke", "--issuer", c.provider.Issuer+"/", "--removed")), "Sessions revoked: 0,", "exactly as it was registered")
 	contains(t, refused(c.Installation, "remove", "--issuer", c.provider.Issuer, "--revoke"), "no sessions were revoked", "--removed")
-	c.change("add", "--client-id", "keyward", "--group", "ops=Ops")
-	contains(t, c.roles(token), "has revoked the tokens")
+	c.storeWithoutURL()
+	c.change("add", "--group", "ops=Ops")
+	contains(t, c.refusal(token), "has revoked the tokens")
 }
 
 func TestRevokingAPersonNeedsEachProvider(t *testing.T) {
 	t.Parallel()
 	c := newCompany(t)
+	c.storeWithoutURL()
 	c.addRoles()
 	ada := operatorclient.New(must.Get(c.assume(c.token("ops"), "Ops")))
 	revoke := func() error {
@@ -212,4 +216,14 @@ func TestRevokingAPersonNeedsEachProvider(t *testing.T) {
 	deny := `{"Statement":{"Effect":"Deny","Action":"iam:*","Resource":"arn:aws:iam::111122223333:oidc-provider/` + c.host() + `"}}`
 	must.Get(iam.NewFromConfig(c.Config()).PutRolePolicy(t.Context(), &iam.PutRolePolicyInput{RoleName: new("Ops"), PolicyName: new("deny"), PolicyDocument: &deny}))
 	contains(t, revoke(), "iam:DeleteOpenIDConnectProvider", "explicit deny")
+}
+
+func TestChoosingEmailRejectsUnverifiedAddresses(t *testing.T) {
+	t.Parallel()
+	c := newCompany(t)
+	c.addRoles("--url", c.Endpoint, "--name-claim", "email")
+	c.provider.SetClaims("ada", map[string]any{"groups": []string{"ops"}, "email_verified": false})
+
+	_, page := c.signInAda()
+	contains(t, page.Text, "--unverified-email allow")
 }

@@ -4,22 +4,27 @@
 package signin
 
 import (
+	"errors"
 	"fmt"
 	"net/url"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/credentials"
+	"github.com/aws/aws-sdk-go-v2/service/iam"
+	"github.com/aws/aws-sdk-go-v2/service/iam/types"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 	"golang.org/x/oauth2"
 
-	"keyward/internal/api/operatorclient"
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/must"
 	"keyward/internal/keywardtest/providertest"
-	"keyward/internal/operator"
+	"keyward/internal/services/identity/oidc"
+	"keyward/internal/services/identity/signin"
 	"keyward/internal/storage/postgrestest"
 )
 
@@ -39,7 +44,6 @@ func contains(t *testing.T, got any, parts ...string) {
 type company struct {
 	*keywardtest.Installation
 	provider *providertest.Provider
-	secrets  []string // codes and tokens so far
 }
 
 func newCompany(t *testing.T, flags ...string) *company {
@@ -80,62 +84,67 @@ func (c *company) unsigned() aws.Config {
 	return config
 }
 
-func (c *company) call(operation string, in, out any) error {
-	return operatorclient.New(c.unsigned()).Call(c.T.Context(), operation, in, out)
-}
-
-// code signs a person in at the provider, as the console does.
-func (c *company) code(person string) *operator.RedeemSignInCodeInput {
+// storeWithoutURL registers the provider as releases up to 0.11.0 did without --url. Its tokens
+// work with AssumeRoleWithWebIdentity.
+func (c *company) storeWithoutURL() {
 	c.T.Helper()
-	var offered operator.ListSignInProvidersOutput
-	if err := c.call("ListSignInProviders", &operator.ListSignInProvidersInput{}, &offered); err != nil || len(offered.Providers) != 1 {
-		c.T.Fatalf("providers: %v, %v", offered, err)
+	client := iam.NewFromConfig(c.Config())
+
+	_, err := client.CreateOpenIDConnectProvider(c.T.Context(), &iam.CreateOpenIDConnectProviderInput{
+		Url: &c.provider.Issuer, ClientIDList: []string{providertest.ClientID},
+	})
+	if _, exists := errors.AsType[*types.EntityAlreadyExistsException](err); !exists {
+		must.Do(c.T, err)
 	}
-	p := offered.Providers[0]
-	var begun operator.BeginSignInOutput
-	if err := c.call("BeginSignIn", &operator.BeginSignInInput{ProviderId: p.Id}, &begun); err != nil {
-		c.T.Fatal(err)
-	}
-	client := oauth2.Config{ClientID: *p.ClientId, Scopes: p.Scopes, RedirectURL: c.Endpoint + "/console/", Endpoint: oauth2.Endpoint{AuthURL: *begun.AuthorizationEndpoint}}
-	verifier, nonce := oauth2.GenerateVerifier(), oauth2.GenerateVerifier()
-	code := c.provider.SignIn(client.AuthCodeURL("state", oauth2.S256ChallengeOption(verifier), oauth2.SetAuthURLParam("nonce", nonce)), person).Query().Get("code")
-	c.secrets = append(c.secrets, code, verifier)
-	return &operator.RedeemSignInCodeInput{ProviderId: p.Id, Code: &code, CodeVerifier: &verifier, RedirectUri: &client.RedirectURL, Nonce: &nonce}
+
+	must.Get(client.TagOpenIDConnectProvider(c.T.Context(), &iam.TagOpenIDConnectProviderInput{
+		OpenIDConnectProviderArn: new("arn:aws:iam::111122223333:oidc-provider/" + c.host()),
+		Tags: []types.Tag{
+			{Key: new(signin.TagClient), Value: new(providertest.ClientID)},
+			{Key: new(signin.TagScopes), Value: new("openid email profile groups")},
+		},
+	}))
 }
 
-func (c *company) redeem(in *operator.RedeemSignInCodeInput) (string, error) {
-	var out operator.RedeemSignInCodeOutput
-	if err := c.call("RedeemSignInCode", in, &out); err != nil {
-		return "", err
-	}
-	c.secrets = append(c.secrets, (*out.IdToken)[strings.LastIndexByte(*out.IdToken, '.'):])
-	return *out.IdToken, nil
-}
-
-// token returns the ID token of Ada as a member of groups.
+// token gets the ID token of Ada as a member of groups from the provider.
 func (c *company) token(groups ...string) string {
-	c.provider.SetPerson("ada", groups...)
-	return must.Get(c.redeem(c.code("ada")))
-}
-
-// roles returns the names of a token's roles, or the refusal.
-func (c *company) roles(token string) string {
-	var out operator.ListSignInRolesOutput
-	if err := c.call("ListSignInRoles", &operator.ListSignInRolesInput{IdToken: &token}, &out); err != nil {
-		return err.Error()
-	}
-	var names []string
-	for _, r := range out.Roles {
-		names = append(names, *r.RoleName)
-	}
-	return strings.Join(names, " ")
-}
-
-func (c *company) hasRoles(token, want string) {
 	c.T.Helper()
-	if got := c.roles(token); got != want {
-		c.T.Errorf("roles: %s, want %s", got, want)
+	c.provider.SetPerson("ada", groups...)
+
+	endpoints := must.Get(oidc.NewVerifier(nil, time.Now).Configuration(c.T.Context(), c.provider.Issuer))
+	client := oauth2.Config{
+		ClientID:    providertest.ClientID,
+		Scopes:      []string{"openid", "email", "profile", "groups"},
+		RedirectURL: c.Endpoint + "/console/",
+		Endpoint:    oauth2.Endpoint{AuthURL: endpoints.Authorization, TokenURL: endpoints.Token, AuthStyle: oauth2.AuthStyleInParams},
 	}
+
+	verifier := oauth2.GenerateVerifier()
+	back := c.provider.SignIn(client.AuthCodeURL("state", oauth2.S256ChallengeOption(verifier)), "ada")
+	tokens := must.Get(client.Exchange(c.T.Context(), back.Query().Get("code"), oauth2.VerifierOption(verifier)))
+	return tokens.Extra("id_token").(string)
+}
+
+// hasRoles checks which of the account's roles a token can assume.
+func (c *company) hasRoles(token string, want ...string) {
+	c.T.Helper()
+
+	var got []string
+	for _, role := range must.Get(iam.NewFromConfig(c.Config()).ListRoles(c.T.Context(), nil)).Roles {
+		if _, err := c.assume(token, *role.RoleName); err == nil {
+			got = append(got, *role.RoleName)
+		}
+	}
+
+	if !slices.Equal(got, want) {
+		c.T.Errorf("roles: %q, want %q", got, want)
+	}
+}
+
+// refusal returns the error of an attempt to assume the role Ops.
+func (c *company) refusal(token string) error {
+	_, err := c.assume(token, "Ops")
+	return err
 }
 
 func (c *company) assume(token, role string) (aws.Config, error) {

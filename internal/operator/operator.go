@@ -303,8 +303,6 @@ func (g *Groups) table() []operation.Row {
 		inAccount(needing(operation.Read("ListScopes", g.Doctor.listScopes, "KeyId", "CustomKeyStoreId"), scopeActions...)),
 		inAccount(operation.Read("ListSignInProviders", g.People.listSignInProviders).WithoutSignature()),
 		inAccount(operation.Read("BeginSignIn", g.People.beginSignIn, "ProviderId").WithoutSignature()),
-		inAccount(operation.Read("RedeemSignInCode", g.People.redeemSignInCode, "ProviderId", "RedirectUri").WithoutSignature()),
-		inAccount(operation.Read("ListSignInRoles", g.People.listSignInRoles).WithoutSignature()),
 		inAccount(operation.Write("RevokeSessions", g.People.revokeSessions, "RoleName", "ProviderId", "Person", "Removed").WithResources(g.People.onRevoked)),
 		inAccount(onProviders("iam:CreateOpenIDConnectProvider", operation.Write("ReadmitPerson", g.People.readmitPerson, "Person"))),
 		inAccount(onProviders("iam:ListOpenIDConnectProviders", operation.Read("ListRevokedPeople", g.People.listRevokedPeople))),

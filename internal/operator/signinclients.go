@@ -9,7 +9,6 @@ import (
 
 	"keyward/internal/api/operation"
 	"keyward/internal/base/secret"
-	"keyward/internal/base/terminal"
 	"keyward/internal/diagnosis"
 	"keyward/internal/services/identity"
 	"keyward/internal/services/identity/signin"
@@ -96,7 +95,7 @@ func (s *PeopleService) listSignInClients(ctx context.Context, c *operation.Call
 // UnknownAddress stands for the installation's address in warnings until a provider has one. The doctor and the console replace it with their endpoint.
 const UnknownAddress = "https://ADDRESS"
 
-// signInWarnings returns a warning for each provider whose tokens people present themselves.
+// signInWarnings returns a warning for each provider without a URL.
 func (s *PeopleService) signInWarnings(ctx context.Context) (all []string) {
 	providers, err := s.SignIn.Providers(ctx)
 	if err != nil {
@@ -108,11 +107,12 @@ func (s *PeopleService) signInWarnings(ctx context.Context) (all []string) {
 	}
 	for _, p := range providers {
 		if p.URL == "" {
-			all = append(all, fmt.Sprintf("Users who sign in with %s send their token to whichever server they "+
-				"specify, so a rogue server could replay it here. At the provider, "+
-				"add the redirect URI %s to the client %s. Run this command with the address that users enter, "+
-				"and then remove the client's other redirect URIs:%s%s", p.Issuer, signin.RedirectURI(address, p.ID), p.Client,
-				diagnosis.BeforeCommand, terminal.Command("keyward", "admin", "sign-in", "add", "--issuer", p.Issuer, "--url", address)))
+			all = append(all, fmt.Sprintf("Users cannot sign in with %s, because the provider was registered "+
+				"without keyward's URL. Anyone who obtains a user's ID token can still assume the user's roles. "+
+				"At the provider, add the redirect URI %s to the client %s. Run this command with the address that "+
+				"users enter, and then remove the client's other redirect URIs:%s%s",
+				p.Issuer, signin.RedirectURI(address, p.ID), p.Client,
+				diagnosis.BeforeCommand, signin.AddURLCommand(p.Issuer, address)))
 		}
 	}
 	return all

@@ -43,11 +43,8 @@ declare global {
         ListUserActivity: [{ MaxResults?: number; NextToken?: string }, { Users: UserActivity[]; NextToken?: string }]
         ListAdministrators: [{}, { Principals: Administrator[]; Incomplete: boolean }]
         ListTrustedEntities: [{ MaxResults?: number; NextToken?: string }, { Entities: TrustedEntity[]; NextToken?: string }]
-        ListSignInProviders: [{}, { Providers: SignInProvider[]; InstallationProviders?: InstallationProvider[]; Region: string }]
+        ListSignInProviders: [{}, { Providers: ProviderWithoutUrl[]; InstallationProviders: InstallationProvider[]; Region: string }]
         ListSignInClients: [{}, { Clients: SignInClient[] }]
-        BeginSignIn: [{ ProviderId: string }, { AuthorizationEndpoint: string }]
-        RedeemSignInCode: [{ ProviderId: string; Code: string; CodeVerifier: string; RedirectUri: string; Nonce: string }, { IdToken: string }]
-        ListSignInRoles: [{ IdToken: string }, { SessionName: string; Roles: SignInRole[] }]
         RevokeSessions: [
           { RoleName?: string; ProviderId?: string; Person?: string; Removed?: boolean },
           { Sessions: number; Suspects: number; Spared: boolean; Unnamed: string[]; SourceIdentities?: string[]; CutoffTime: Date; SilentNodes: string[] },
@@ -136,16 +133,11 @@ declare global {
       }
       sts: {
         GetCallerIdentity: [{}, { Account: string; Arn: string; UserId: string }]
-        AssumeRoleWithWebIdentity: [
-          { RoleArn: string; RoleSessionName: string; WebIdentityToken: string; DurationSeconds: number },
-          { Credentials: { AccessKeyId: string; SecretAccessKey: string; SessionToken: string } },
-        ]
       }
     }
-    type SignInProvider = { Id: string; Name: string; Issuer: string; ClientId: string; Scopes: string[] }
+    type ProviderWithoutUrl = { Id: string; Name: string; Issuer: string }
     type InstallationProvider = { Id: string; Name: string; Url: string }
     type SignInClient = { ProviderId: string; ClientId: string; Url: string; RedirectUri: string; HasSecret: boolean }
-    type SignInRole = { RoleArn: string; RoleName: string; MaxSessionDuration: number }
     /** A KMS key that will be deleted, or whose imported material expires. Without EndDate, it is deleted after its replicas. */
     type EndingRef = { Kind: string; End: Date }
     type Ending = {

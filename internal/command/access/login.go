@@ -18,6 +18,7 @@ import (
 	"keyward/internal/command/login"
 	"keyward/internal/command/prompt"
 	"keyward/internal/command/target"
+	"keyward/internal/services/identity/signin"
 )
 
 // LoginCommand is `keyward login`.
@@ -51,11 +52,7 @@ func (c *LoginCommand) Run(ctx context.Context, env cli.Env) error {
 	if err != nil {
 		return err
 	}
-	signIn := c.signInThroughInstallation
-	if s.Provider.Direct() {
-		signIn = c.signInDirectly
-	}
-	caller, err := signIn(ctx, env, p, s)
+	caller, err := c.signIn(ctx, env, p, s)
 	if errors.Is(err, context.Canceled) {
 		return errors.New("the sign-in was interrupted")
 	} else if err != nil {
@@ -120,8 +117,15 @@ func (c *LoginCommand) installation(env cli.Env, p *profile) (i login.Installati
 	return i, err
 }
 
-// signInThroughInstallation completes the session with the protocol of `aws login`.
-func (c *LoginCommand) signInThroughInstallation(ctx context.Context, env cli.Env, p *profile, s *login.Session) (caller login.Caller, err error) {
+// signIn completes the session with the protocol of `aws login`.
+func (c *LoginCommand) signIn(ctx context.Context, env cli.Env, p *profile, s *login.Session) (caller login.Caller, err error) {
+	if s.Provider.URL == "" {
+		// The hint does not suggest the endpoint as the URL, because it may be a phishing server's.
+		return caller, cli.Hinted(
+			fmt.Errorf("cannot sign in with %s: the provider was registered without keyward's URL", s.Provider.Name),
+			"an administrator must add the URL: "+signin.AddURLCommand(s.Provider.Issuer, "URL"),
+		)
+	}
 	if !login.SameAddress(s.Provider.URL, s.Installation.Endpoint) {
 		return caller, cli.Hinted(
 			fmt.Errorf("%s only supports sign-in at %s", s.Installation.Endpoint, terminal.Visible(s.Provider.URL)),

@@ -37,14 +37,10 @@ type profile struct {
 
 	port     uint16 // to which the browser returns; 0 for any
 	keepPort bool   // the port is from the command line
-	indirect bool   // the profile has signed in through the installation
 }
 
-// The settings of `keyward login` in a profile. AWS's tools ignore them, and they outlast `keyward logout`.
-const (
-	portSetting   = "keyward_port"
-	signInSetting = "keyward_sign_in" // present after a sign-in through the installation
-)
+// portSetting is the setting of `keyward login` in a profile. AWS's tools ignore it, and it outlasts `keyward logout`.
+const portSetting = "keyward_port"
 
 // readOwnSettings reads the settings of `keyward login`. A port that is not nil replaces the profile's.
 func (p *profile) readOwnSettings(port *uint16) error {
@@ -52,7 +48,6 @@ func (p *profile) readOwnSettings(port *uint16) error {
 	if err != nil {
 		return fmt.Errorf("reading the AWS configuration: %w", err)
 	}
-	_, p.indirect = settings[signInSetting]
 	if port != nil {
 		p.port, p.keepPort = *port, true
 	} else if text, ok := settings[portSetting]; ok {
@@ -119,9 +114,6 @@ func (p *profile) setUp(env cli.Env, s *login.Session) error {
 	}
 	if p.keepPort {
 		settings = append(settings, login.Setting{Name: portSetting, Value: fmt.Sprint(p.port)})
-	}
-	if !s.Provider.Direct() {
-		settings = append(settings, login.Setting{Name: signInSetting, Value: "installation"})
 	}
 	if err := p.cache.WriteProfile(p.file, p.name, settings); err != nil {
 		_, _ = fmt.Fprint(env.Stdout, login.ProfileText(p.name, settings))
@@ -197,18 +189,14 @@ func (c *LogoutCommand) Run(ctx context.Context, env cli.Env) error {
 		_, _ = fmt.Fprintf(env.Stderr, "The profile %s is not signed in.\n", p.name)
 		return nil
 	}
-	if s.RefreshToken != "" {
-		err = s.Revoke(ctx)
-	}
-	if err == nil && !s.Provider.Direct() {
+	err = s.Revoke(ctx)
+	if err == nil {
 		_, _ = fmt.Fprintf(env.Stderr, "Signed out of the profile %s. The session was revoked.\n", p.name)
 		return nil
 	}
 	_, _ = fmt.Fprintf(env.Stderr, "Signed out of the profile %s. "+
 		"Applications that already have its credentials can use them until %s.\n",
 		p.name, s.Credentials.Expiration.UTC().Format("2006-01-02 15:04 MST"))
-	if err != nil {
-		_, _ = fmt.Fprintf(env.Stderr, "The refresh token was deleted locally, but not revoked: %s\n", terminal.Visible(err.Error()))
-	}
+	_, _ = fmt.Fprintf(env.Stderr, "The refresh token was deleted locally, but not revoked: %s\n", terminal.Visible(err.Error()))
 	return nil
 }

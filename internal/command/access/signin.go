@@ -36,8 +36,8 @@ type SignInCommand struct {
 type signInAdd struct {
 	Issuer      string   `help:"The provider's issuer, such as https://login.example.com/realms/staff." required:"" placeholder:"URL"`
 	ClientID    string   `name:"client-id" help:"keyward's client ID at the provider. Required when you first register the provider." placeholder:"ID"`
-	URL         string   `help:"The URL that users open to reach keyward, such as https://kms.example.com. Users then sign in through keyward and never receive the provider's tokens." absent:"the stored URL; without one, users sign in directly at the provider" placeholder:"URL"`
-	SecretFile  string   `name:"client-secret-file" help:"Read the client secret from this file. The secret is stored encrypted. Requires a URL set with --url." absent:"keep the client's stored secret" placeholder:"FILE"`
+	URL         string   `help:"The URL that users open to reach keyward, such as https://kms.example.com. Required when you first register the provider." absent:"the stored URL" placeholder:"URL"`
+	SecretFile  string   `name:"client-secret-file" help:"Read the client secret from this file. The secret is stored encrypted." absent:"keep the client's stored secret" placeholder:"FILE"`
 	CAFile      string   `name:"ca-file" help:"The PEM file with the provider's private CA. All nodes trust it for this provider, without a restart." absent:"keep the stored CA" placeholder:"FILE"`
 	Name        string   `help:"The provider's name in \"Sign in with …\"." absent:"the issuer's host" placeholder:"NAME"`
 	Group       []string `help:"Let the members of a group assume a role, which is created if it is missing. Can be repeated." sep:"none" placeholder:"GROUP=ROLE"`
@@ -45,9 +45,9 @@ type signInAdd struct {
 	NameClaim   string   `help:"The claim that identifies the user in the audit log. Choose a claim that users cannot edit themselves." absent:"email, if it is verified" placeholder:"CLAIM"`
 	Unverified  *string  `name:"unverified-email" help:"How to handle an unverified email address: refuse (reject the sign-in), allow (use the address as the user name), or ignore (name the user after the subject claim, in the form \"sub,ID\")." enum:"refuse,allow,ignore" absent:"ignore, or refuse if this command sets --name-claim to email" placeholder:"RULE"`
 	GroupsClaim string   `help:"The claim that lists the user's groups. Use dots for nested claims, such as realm_access.roles." absent:"groups" placeholder:"CLAIM"`
-	Scopes      string   `help:"The scopes to request, separated by spaces or commas." absent:"openid, email and profile; if supported, also groups and (with --url) offline_access" placeholder:"SCOPES"`
+	Scopes      string   `help:"The scopes to request, separated by spaces or commas." absent:"openid, email and profile; if supported, also groups and offline_access" placeholder:"SCOPES"`
 	NoUserinfo  bool     `help:"Read claims only from the ID token, as AD FS requires. A user whose access is removed at the provider may then keep a role for up to 12 hours." xor:"userinfo"`
-	Userinfo    bool     `help:"Read claims from the provider's userinfo endpoint. This is the default for new providers if you specify --url." xor:"userinfo"`
+	Userinfo    bool     `help:"Read claims from the provider's userinfo endpoint. This is the default for new providers." xor:"userinfo"`
 	target.InstallationFlags
 }
 
@@ -78,17 +78,14 @@ func (c *signInAdd) Run(ctx context.Context, env target.Env) error {
 	if err := i.Perform(ctx, "the changes are stored, but nobody can sign in yet", "BeginSignIn", &in, nil); err != nil {
 		return err
 	}
-	if s.URL != "" {
-		_, err = fmt.Fprintf(env.Stdout, "\nRegister only this redirect URI for the client at the provider:\n"+
-			"  %s\nPeople sign in at %s/console/, or with aws login or: %s\n",
-			signin.RedirectURI(s.URL, *in.ProviderId), s.URL, terminal.Command("keyward", "login", s.URL))
+	if s.URL == "" {
+		_, err = fmt.Fprintf(env.Stdout, "\nWarning: users cannot sign in with this provider until you add keyward's URL: %s\n",
+			signin.AddURLCommand(c.Issuer, "URL"))
 		return err
 	}
-	endpoint := strings.TrimSuffix(*i.Config.BaseEndpoint, "/")
-	_, err = fmt.Fprintf(env.Stdout, "\nRegister these redirect URIs for the client at the provider:\n"+
-		"  %s/console/\n  %s\n"+
-		"People sign in at the first URI, or with: %s\n",
-		endpoint, "http://127.0.0.1/callback", terminal.Command("keyward", "login", endpoint))
+	_, err = fmt.Fprintf(env.Stdout, "\nRegister only this redirect URI for the client at the provider:\n"+
+		"  %s\nPeople sign in at %s/console/, or with aws login or: %s\n",
+		signin.RedirectURI(s.URL, *in.ProviderId), s.URL, terminal.Command("keyward", "login", s.URL))
 	return err
 }
 

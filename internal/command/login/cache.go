@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"keyward/internal/base/durable"
@@ -63,22 +62,6 @@ func (c Cache) read(profile string) (*Session, error) {
 		return nil, fmt.Errorf("%w: %s is corrupted", ErrSignedOut, c.path(profile))
 	}
 	return s, nil
-}
-
-// SharingClient returns a profile that is signed in to another installation with the provider's client, and its endpoint. Both are empty if there
-// is none. An ID token names only the client, so each of two such installations could use a person's token at the other.
-func (c Cache) SharingClient(endpoint string, p Provider) (profile, other string) {
-	files, _ := os.ReadDir(string(c)) // missing before the first sign-in; Save reports other errors
-	for _, file := range files {
-		profile, ok := strings.CutSuffix(file.Name(), ".json")
-		if !ok {
-			continue
-		}
-		if s, err := c.read(profile); err == nil && s.Provider.Issuer == p.Issuer && s.Provider.ClientID == p.ClientID && s.Installation.Endpoint != endpoint {
-			return profile, s.Installation.Endpoint
-		}
-	}
-	return "", ""
 }
 
 // write needs the profile's lock.

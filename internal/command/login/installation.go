@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/service/sts"
 	"github.com/aws/smithy-go"
 
 	"keyward/internal/api/operatorclient"
@@ -20,7 +19,7 @@ import (
 	"keyward/internal/operator"
 )
 
-// requestTimeout limits each request to the installation or the provider.
+// requestTimeout limits each request to the installation.
 const requestTimeout = 15 * time.Second
 
 // Installation is a keyward that people sign in to. Its calls need no access key.
@@ -30,58 +29,26 @@ type Installation struct {
 	CABundle string // the file with the certificates to trust instead of the system's, or ""
 }
 
-// Person is somebody who has at least one role.
-type Person struct {
-	SessionName string
-	Roles       []Role
-}
+// Provider is an OpenID Connect provider of an installation.
+type Provider struct {
+	ID   string // the issuer without its scheme
+	Name string // safe to print
+	URL  string // the installation's own address; users cannot sign in if it is empty
 
-// Role is a role that a person may assume.
-type Role struct{ Name, ARN string }
+	Issuer string `json:"-"` // set only if URL is empty, for the command that adds it
+}
 
 // Providers returns the installation's identity providers, and its first Region.
 func (i Installation) Providers(ctx context.Context) (providers []Provider, region string, err error) {
 	var out operator.ListSignInProvidersOutput
 	err = i.call(ctx, "ListSignInProviders", &operator.ListSignInProvidersInput{}, &out)
 	for _, p := range out.Providers {
-		providers = append(providers, Provider{
-			ID: aws.ToString(p.Id), Name: terminal.Visible(aws.ToString(p.Name)), Issuer: aws.ToString(p.Issuer), ClientID: aws.ToString(p.ClientId), Scopes: p.Scopes,
-		})
+		providers = append(providers, Provider{ID: aws.ToString(p.Id), Name: terminal.Visible(aws.ToString(p.Name)), Issuer: aws.ToString(p.Issuer)})
 	}
 	for _, p := range out.InstallationProviders {
 		providers = append(providers, Provider{ID: aws.ToString(p.Id), Name: terminal.Visible(aws.ToString(p.Name)), URL: aws.ToString(p.Url)})
 	}
 	return providers, aws.ToString(out.Region), err
-}
-
-// Person returns the subject of an ID token.
-func (i Installation) Person(ctx context.Context, idToken Token) (Person, error) {
-	var out operator.ListSignInRolesOutput
-	err := i.call(ctx, "ListSignInRoles", &operator.ListSignInRolesInput{IdToken: aws.String(string(idToken))}, &out)
-	p := Person{SessionName: aws.ToString(out.SessionName)}
-	for _, r := range out.Roles {
-		p.Roles = append(p.Roles, Role{aws.ToString(r.RoleName), aws.ToString(r.RoleArn)})
-	}
-	return p, err
-}
-
-// assume opens a session with STS's default duration, an hour.
-func (i Installation) assume(ctx context.Context, idToken Token, roleARN, sessionName string) (Credentials, error) {
-	config, err := i.config()
-	if err != nil {
-		return Credentials{}, err
-	}
-	out, err := sts.NewFromConfig(config).AssumeRoleWithWebIdentity(ctx, &sts.AssumeRoleWithWebIdentityInput{
-		RoleArn: &roleARN, RoleSessionName: &sessionName, WebIdentityToken: aws.String(string(idToken)),
-	})
-	if err != nil {
-		return Credentials{}, i.explain(err)
-	}
-	c := out.Credentials
-	if c == nil {
-		return Credentials{}, fmt.Errorf("the response from %s has no credentials", i.Endpoint)
-	}
-	return Credentials{1, aws.ToString(c.AccessKeyId), Token(aws.ToString(c.SecretAccessKey)), Token(aws.ToString(c.SessionToken)), aws.ToTime(c.Expiration)}, nil
 }
 
 func (i Installation) call(ctx context.Context, operation string, in, out any) error {

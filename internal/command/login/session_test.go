@@ -5,46 +5,44 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"strings"
 	"testing"
 	"time"
+
+	"keyward/internal/keywardtest/must"
 )
 
-// tokenEndpoint starts a provider that gives the same answer to each request for tokens.
-func tokenEndpoint(t *testing.T, answer string) Provider {
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("Content-Type", "application/json")
-		if r.Method == http.MethodPost {
-			_, _ = fmt.Fprint(w, answer)
-			return
-		}
-		_, _ = fmt.Fprintf(w, `{"issuer":%q,"jwks_uri":%[1]q,"authorization_endpoint":%[1]q,"token_endpoint":%[1]q,"keys":[]}`, "http://"+r.Host)
+// Up to 0.11.0, a sign-in with a provider without a URL stored the provider's own refresh token.
+func TestProvidersTokenIsNeverSent(t *testing.T) {
+	t.Parallel()
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		t.Errorf("the server received a request for %s", r.URL)
 	}))
-	t.Cleanup(server.Close)
-	return Provider{Name: "Example", Issuer: server.URL, ClientID: "keyward"}
-}
+	defer server.Close()
 
-func TestRenewalNeedsAnIDToken(t *testing.T) {
-	t.Parallel()
+	const stored = `{
+		"Installation": {"Endpoint": %[1]q, "Region": "us-east-1"},
+		"Provider": {"Name": "Example", "Issuer": %[1]q, "ClientID": "keyward", "Scopes": ["openid"]},
+		"SignedIn": "2026-01-01T00:00:00Z", "RefreshToken": "secret",
+		"Credentials": {"AccessKeyId": "ASIAEXAMPLE", "Expiration": %[2]q}
+	}`
 	cache := Cache(t.TempDir())
-	expired := &Session{Provider: tokenEndpoint(t, `{"access_token":"a","refresh_token":"second"}`), SignedIn: time.Now(), RefreshToken: "first"}
-	if err := cache.Save("work", expired); err != nil {
-		t.Fatal(err)
+	current := func(validity time.Duration) (*Session, error) {
+		text := fmt.Appendf(nil, stored, server.URL, time.Now().Add(validity).Format(time.RFC3339))
+		must.Do(t, os.WriteFile(cache.path("work"), text, 0o600))
+		return cache.Current(t.Context(), "work", server.URL)
 	}
-	if _, err := cache.Current(t.Context(), "work", ""); !errors.Is(err, ErrEnded) || !errors.Is(err, errNoIDToken) {
-		t.Errorf("the renewal: %v", err)
-	}
-	if s, err := cache.read("work"); err != nil || s.RefreshToken != "second" {
-		t.Errorf("the next refresh token is not stored, so logout cannot revoke it: %v", err)
-	}
-}
 
-func TestPlainHTTPNeedsALoopbackAddress(t *testing.T) {
-	t.Parallel()
-	p := tokenEndpoint(t, "")
-	p.Issuer = strings.Replace(p.Issuer, "127.0.0.1", "localhost", 1) // a name may resolve to another machine
-	if _, err := p.Connect(t.Context()); !strings.HasPrefix(fmt.Sprint(err), "invalid URL") {
-		t.Errorf("%s: %v", p.Issuer, err)
+	s, err := current(time.Hour)
+	if err != nil || s.Credentials.AccessKeyID != "ASIAEXAMPLE" {
+		t.Fatalf("before the expiration: got %v, %v", s, err)
+	}
+	if _, err := current(-time.Hour); !errors.Is(err, ErrEnded) {
+		t.Errorf("after the expiration: got %v, want %v", err, ErrEnded)
+	}
+	if err := s.Revoke(t.Context()); !errors.Is(err, ErrEnded) {
+		t.Errorf("revoking: got %v, want %v", err, ErrEnded)
 	}
 }
 

@@ -36,7 +36,7 @@ func (s *Session) redeem(ctx context.Context, a *authorization, code string) (Ca
 	if err != nil {
 		return Caller{}, err
 	}
-	s.ClientID, s.ProofKey, s.SignedIn = a.clientID, key, time.Now()
+	s.ClientID, s.ProofKey = a.clientID, key
 	idToken, err := s.createToken(ctx, &types.CreateOAuth2TokenRequestBody{
 		GrantType: new("authorization_code"), Code: &code, CodeVerifier: &a.verifier, RedirectUri: &a.redirectURI,
 	})
@@ -56,7 +56,16 @@ func subject(idToken string) string {
 	return claims.Subject
 }
 
-func (s *Session) renewAtInstallation(ctx context.Context) error {
+// errProvidersToken is returned for a stored session that has no proof key. Its refresh token is
+// the identity provider's, and must not be sent to the installation.
+var errProvidersToken = fmt.Errorf("%w: it was issued directly by the identity provider", ErrEnded)
+
+// renew gets new credentials.
+func (s *Session) renew(ctx context.Context) error {
+	if s.ProofKey == "" {
+		return errProvidersToken
+	}
+
 	_, err := s.createToken(ctx, &types.CreateOAuth2TokenRequestBody{GrantType: new("refresh_token"), RefreshToken: new(string(s.RefreshToken))})
 	if refusal, ok := errors.AsType[*types.AccessDeniedException](err); ok {
 		return fmt.Errorf("%w: %s", ErrEnded, terminal.Visible(refusal.ErrorMessage()))
@@ -88,8 +97,12 @@ func (s *Session) createToken(ctx context.Context, in *types.CreateOAuth2TokenRe
 	return aws.ToString(out.IdToken), nil
 }
 
-// revokeAtInstallation ends the sign-in and its credentials. AWS has no such operation.
-func (s *Session) revokeAtInstallation(ctx context.Context) error {
+// Revoke ends the sign-in and its credentials. AWS has no such operation.
+func (s *Session) Revoke(ctx context.Context) error {
+	if s.ProofKey == "" {
+		return errProvidersToken
+	}
+
 	config, configErr := s.provingConfig()
 	body, bodyErr := json.Marshal(map[string]Token{"refreshToken": s.RefreshToken})
 	request, requestErr := http.NewRequestWithContext(ctx, http.MethodPost, s.Installation.Endpoint+oauth.RevokePath, bytes.NewReader(body))

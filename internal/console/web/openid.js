@@ -1,47 +1,45 @@
 // Signing in with a company's account: OAuth's authorization code flow, with PKCE (RFC 7636). The authorization server is the installation, as
-// for `aws login`. Only for a provider without the installation's address, it is the provider itself (publicclient.js).
+// for `aws login`.
 import { Client, request as send } from './aws/client.js'
 import { operation } from './aws/operation.js'
 import { fromBase64, toBase64 } from './aws/values.js'
 
-/** Provider has a Url if people sign in through the installation. @typedef {(AWS.InstallationProvider | AWS.SignInProvider) & { Region: string }} Provider */
-/** Request is what a tab keeps while it shows the provider's pages. @typedef {{ provider: Provider, state: string, nonce: string, verifier: string, page: string }} Request */
+/** @typedef {AWS.InstallationProvider & { Region: string }} Provider */
+/** Request is what a tab keeps while it shows the provider's pages. @typedef {{ provider: Provider, state: string, verifier: string, page: string }} Request */
 /** Answer has the parameters that the tab returned with, and the request if it has their state. @typedef {{ given: URLSearchParams, request?: Request }} Answer */
 /** Grant is a request with the code that answers it. @typedef {Request & { code: string }} Grant */
 
-export const anonymous = new Client(null, location.origin)
+const anonymous = new Client(null, location.origin)
 /** The console's client ID at the installation (internal/services/identity/oauth). */
 const clientId = 'arn:aws:signin:::console/keyward'
 const keptAs = 'sign-in request'
 
 /** redirectUri is the address to which the tab returns. */
-export const redirectUri = location.origin + location.pathname
+const redirectUri = location.origin + location.pathname
 
 /** @param {Uint8Array} bytes */
 const base64url = bytes => toBase64(bytes).replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', '')
 
 const random = () => base64url(crypto.getRandomValues(new Uint8Array(32)))
 
-/** listProviders returns the providers of the sign-in page. It does not wait while keyward throttles it. @returns {Promise<Provider[]>} */
+/** listProviders returns the providers of the sign-in page. It does not wait while keyward throttles it. */
 export async function listProviders() {
-  const { InstallationProviders = [], Providers, Region } = await anonymous.send(operation('keyward', 'ListSignInProviders'), '')
-  return [...InstallationProviders, ...Providers].map(provider => ({ ...provider, Region }))
+  const { InstallationProviders, Providers, Region } = await anonymous.send(operation('keyward', 'ListSignInProviders'), '')
+  return { providers: InstallationProviders.map(provider => ({ ...provider, Region })), withoutUrl: Providers }
 }
 
 /** otherAddress returns the installation's address if a provider works only there, and this page has another one. @param {Provider} provider */
-export const otherAddress = provider => ('Url' in provider && provider.Url !== location.origin ? provider.Url : '')
+export const otherAddress = provider => (provider.Url !== location.origin ? provider.Url : '')
 
-/** leaveFor opens a provider's sign-in page. @param {Provider} provider @param {boolean} [anew] ask for the password even if the provider remembers the person */
-export async function leaveFor(provider, anew) {
+/** leaveFor opens a provider's sign-in page. @param {Provider} provider */
+export async function leaveFor(provider) {
   /** @type {Request} */
-  const request = { provider, state: random(), nonce: random(), verifier: random(), page: location.hash }
+  const request = { provider, state: random(), verifier: random(), page: location.hash }
   const challenge = new Uint8Array(await crypto.subtle.digest('SHA-256', new TextEncoder().encode(request.verifier)))
-  const url = new URL('Url' in provider ? `${provider.Url}/v1/authorize`
-    : (await anonymous.call(operation('keyward', 'BeginSignIn', { ProviderId: provider.Id }), provider.Region)).AuthorizationEndpoint)
+  const url = new URL(`${provider.Url}/v1/authorize`)
   const parameters = {
-    ...('Url' in provider ? { client_id: clientId, provider: provider.Id } : { client_id: provider.ClientId, scope: provider.Scopes.join(' '), nonce: request.nonce }),
+    client_id: clientId, provider: provider.Id,
     response_type: 'code', redirect_uri: redirectUri, state: request.state, code_challenge: base64url(challenge), code_challenge_method: 'S256',
-    ...(anew && { prompt: 'login' }),
   }
   for (const [name, value] of Object.entries(parameters)) url.searchParams.set(name, value)
   sessionStorage.setItem(keptAs, JSON.stringify(request))
@@ -69,12 +67,7 @@ export function grantOf({ given, request }) {
   // Anybody can write a link with an answer, so nothing of it is shown or used before its state is known.
   if (!request) throw new Error('The response does not match a sign-in started in this tab (state mismatch). Sign in again.')
   const { provider } = request
-  const issuer = given.get('iss') // RFC 9207; the installation sends it, but not all providers do
-  if ('Url' in provider) {
-    if (issuer !== provider.Url) throw new Error(`The sign-in response did not come from ${provider.Url}. Sign in again.`)
-  } else if (issuer !== null && issuer !== provider.Issuer) {
-    throw new Error(`The sign-in response came from the issuer ${issuer}, but the issuer for ${provider.Name} is ${provider.Issuer}.`)
-  }
+  if (given.get('iss') !== provider.Url) throw new Error(`The sign-in response did not come from ${provider.Url}. Sign in again.`) // RFC 9207
   if (given.has('error')) throw new Error(`${provider.Name} did not sign you in (${given.get('error')}). ${given.get('error_description') ?? ''}`)
   return { ...request, code: given.get('code') ?? '' }
 }

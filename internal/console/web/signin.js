@@ -1,11 +1,12 @@
 import { codeOf } from './address.js'
-import { Refusal, Unreachable } from './aws/client.js'
+import { Unreachable } from './aws/client.js'
 import { Button } from './kit/button.js'
 import { Command } from './kit/copy.js'
 import { TextField } from './kit/fields.js'
 import { Notice } from './kit/notice.js'
 import { bare } from './kit/pasted.js'
 import { leaveFor, listProviders, otherAddress } from './openid.js'
+import { MissingUrl } from './pages/access/missingurl.js'
 import { Problem } from './problem.js'
 import * as session from './session.js'
 import { html, useEffect, useState } from './vendor/preact.js'
@@ -33,9 +34,6 @@ export function parseCredentials(text) {
   return found
 }
 
-/** Errors of a sign-in through a provider. Their messages are written for people, who need no code. */
-const inWords = /^(AccessDenied|ExpiredTokenException|IDP\w+|InvalidIdentityToken)$/
-
 /**
  * SignIn offers the identity providers, and asks for the link or code of `keyward console`, or for an access key.
  *
@@ -43,12 +41,17 @@ const inWords = /^(AccessDenied|ExpiredTokenException|IDP\w+|InvalidIdentityToke
  */
 export function SignIn({ failure }) {
   const [providers, setProviders] = useState(/** @type {import('./openid.js').Provider[] | undefined} */ (undefined))
+  const [withoutUrl, setWithoutUrl] = useState(/** @type {AWS.ProviderWithoutUrl[]} */ ([]))
   const [given, setGiven] = useState(none)
   const [code, setCode] = useState('')
   const [error, setError] = useState(failure)
   const [busy, setBusy] = useState(false)
-  // The other ways work without the list, which a node of an earlier release does not have.
-  useEffect(() => { listProviders().then(setProviders, () => setProviders([])) }, [])
+  useEffect(() => {
+    listProviders().then(listed => {
+      setProviders(listed.providers)
+      setWithoutUrl(listed.withoutUrl)
+    }, () => setProviders([])) // the other ways work without the list
+  }, [])
 
   const paste = (/** @type {ClipboardEvent} */ event) => {
     const found = parseCredentials(event.clipboardData?.getData('text') ?? '')
@@ -86,22 +89,20 @@ export function SignIn({ failure }) {
           autocomplete="off" onPaste=${paste} onInput=${(/** @type {string} */ value) => setGiven({ ...given, [name]: bare(value) })} />`)}
       <footer><${Button} primary=${!providers?.length} busy=${busy}>Sign in<//></footer>
     </form>`
-  const withoutRole = error instanceof Refusal && error.code === 'AccessDenied'
   const choice = html`
     <section class="providers" aria-label="Your company's account">
       <p>Use your company's account.</p>
       ${providers?.map(provider => (otherAddress(provider) ? html`
         <a class="button primary" href=${`${otherAddress(provider)}/console/${location.hash}`}>Go to ${otherAddress(provider)} to sign in with ${provider.Name}</a>` : html`
-        <${Button} primary busy=${busy} onClick=${() => attempt(() => leaveFor(provider))}>Sign in with ${provider.Name}<//>
-        ${withoutRole && html`<${Button} busy=${busy} onClick=${() => attempt(() => leaveFor(provider, true))}>Use another account${providers.length > 1 && ` at ${provider.Name}`}<//>`}`))}
+        <${Button} primary busy=${busy} onClick=${() => attempt(() => leaveFor(provider))}>Sign in with ${provider.Name}<//>`))}
     </section>
     <details><summary>Other ways to sign in</summary>${forms}</details>`
   return html`
     <main class="signin">
       <h1 class="brand">Sign in to keyward</h1>
       ${session.ended && html`<${Notice} is="atRisk" title="Sign in again">${session.ended}<//>`}
-      ${error instanceof Refusal && inWords.test(error.code) ? html`<${Notice} is="broken" title="Not signed in">${error.message}<//>`
-        : html`<${Problem} error=${error} title=${error instanceof Unreachable ? 'No connection' : 'Not signed in'} />`}
+      <${Problem} error=${error} title=${error instanceof Unreachable ? 'No connection' : 'Not signed in'} />
+      ${withoutUrl.map(provider => html`<${MissingUrl} provider=${provider} />`)}
       ${providers && (providers.length ? choice : forms)}
     </main>`
 }

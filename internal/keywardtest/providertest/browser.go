@@ -33,16 +33,6 @@ func (p *Provider) SignIn(address, name string) *url.URL {
 	return back
 }
 
-// SignInDevice opens the verification URL of the device flow in a new browser, enters the code and signs in as a person.
-func (p *Provider) SignInDevice(address, code, name string) {
-	p.t.Helper()
-	fields := signInFields(name)
-	fields.Set("user_code", code)
-	if response, page := p.browse(address, fields); !strings.Contains(page, "The device is signed in") {
-		p.t.Fatalf("the provider did not sign the device in: %s\n%s", response.Status, page)
-	}
-}
-
 func signInFields(name string) url.Values {
 	if name == "" {
 		return url.Values{"cancel": {"yes"}}

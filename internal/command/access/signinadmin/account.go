@@ -144,7 +144,7 @@ func describe(groups []string) string {
 type Provider struct {
 	Issuer string
 	signin.Settings
-	SignInClient *operator.SignInClient // nil if people present the provider's tokens themselves
+	SignInClient *operator.SignInClient // nil if the provider has no URL
 	Groups       []Pair
 	OtherRoles   []string // whose trust policies allow the provider in another way
 }

@@ -49,7 +49,7 @@ func (a *Account) Add(ctx context.Context, q Request) (s signin.Settings, err er
 	complete := old.URL == "" || slices.ContainsFunc(p.Tags, func(t identity.Tag) bool { return t.Key == signin.TagScopes })
 	known = known && complete
 	s = q.settings(old, known, configuration)
-	if err := cmp.Or(q.checkClient(p, s), checkTagValues(s)); err != nil {
+	if err := cmp.Or(q.checkClient(p, old, s), checkTagValues(s)); err != nil {
 		return s, err
 	}
 	roles, err := a.rolesAfter(ctx, p, q, s)
@@ -246,7 +246,7 @@ func checkTagValues(s signin.Settings) error {
 	return nil
 }
 
-// register stores the settings in IAM. Unless the provider existed before the command, it is reported as new.
+// register stores the settings of a provider that IAM has. Unless the provider existed before the command, it is reported as new.
 func (a *Account) register(ctx context.Context, issuer string, p *identity.Provider, existed bool, s signin.Settings) (err error) {
 	old, _ := signin.SettingsOf(p)
 	var tags []types.Tag
@@ -258,19 +258,17 @@ func (a *Account) register(ctx context.Context, issuer string, p *identity.Provi
 			tags = append(tags, types.Tag{Key: &t.Key, Value: &t.Value})
 		}
 	}
-	name, verb, exists := new(p.ARN()), "Changed", existed || p.Registration != nil || p.Authorities != ""
+	name, verb := new(p.ARN()), "Changed"
 	if !existed {
 		verb = "Registered"
 	}
 	switch {
-	case !exists:
-		_, err = a.iam.CreateOpenIDConnectProvider(ctx, &iam.CreateOpenIDConnectProviderInput{Url: &issuer, ClientIDList: []string{s.Client}, Tags: tags})
 	case !slices.Contains(p.Clients, s.Client):
 		_, err = a.iam.AddClientIDToOpenIDConnectProvider(ctx, &iam.AddClientIDToOpenIDConnectProviderInput{OpenIDConnectProviderArn: name, ClientID: &s.Client})
 	case len(tags) == 0:
 		return nil
 	}
-	if exists && err == nil && len(tags) > 0 {
+	if err == nil && len(tags) > 0 {
 		_, err = a.iam.TagOpenIDConnectProvider(ctx, &iam.TagOpenIDConnectProviderInput{OpenIDConnectProviderArn: name, Tags: tags})
 	}
 	if err != nil {

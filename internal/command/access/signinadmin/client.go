@@ -26,20 +26,21 @@ func (a *Account) clientAt(p *identity.Provider) *operator.SignInClient {
 }
 
 // checkClient returns an error if a provider's settings after the request lack a part of the client.
-func (q Request) checkClient(p *identity.Provider, s signin.Settings) error {
+// A provider that is stored without a URL can still be changed, because callers may depend on its tokens.
+func (q Request) checkClient(p *identity.Provider, old, s signin.Settings) error {
 	switch {
+	case s.URL == "" && old.Client == "":
+		return errors.New("a new provider needs --url with the URL that users open to reach keyward, " +
+			"such as https://kms.example.com")
 	case s.URL == "" && !q.Secret.Empty():
 		return errors.New("a client secret works only if users sign in through the installation; " +
 			"add --url with the installation's URL")
-	case s.Client != "":
-		return nil
-	case s.URL != "":
+	case s.Client == "":
 		return fmt.Errorf("a new provider needs --client-id: register keyward with the provider as a web application "+
 			"with the redirect URI %s, and specify the client ID",
 			signin.RedirectURI(s.URL, p.URL))
 	default:
-		return errors.New("a new provider needs --client-id: register keyward with the provider, and specify the " +
-			"client ID; with --url, this command prints the redirect URI")
+		return nil
 	}
 }
 
@@ -77,7 +78,7 @@ func (q Request) scopes(old signin.Settings, known bool, configuration oidc.Conf
 	if !known { // Okta and Dex send groups only on request
 		wanted = append(wanted, "groups")
 	}
-	// Without an address the scopes are those of version 0.4.0. A provider may refuse further ones to a client that was set up for it.
+	// The installation renews sessions from the moment that the provider gets a URL.
 	if hadURL := known && old.URL != ""; !hadURL && q.URL+old.URL != "" {
 		wanted = append(wanted, oidc.OfflineAccess)
 	}
@@ -95,7 +96,7 @@ func (a *Account) explainRenewal(issuer string, s signin.Settings, configuration
 	const consequence = "Unless the provider issues refresh tokens anyway, " +
 		"sessions cannot be renewed and expire after an hour."
 	switch {
-	case slices.Contains(s.Scopes, oidc.OfflineAccess), issuer == oidc.Google && s.URL != "":
+	case slices.Contains(s.Scopes, oidc.OfflineAccess), issuer == oidc.Google, s.URL == "":
 	case configuration.HasScope(oidc.OfflineAccess):
 		a.say("The scopes do not include offline_access. %s To request it, add --scopes %s", consequence, strings.Join(append(slices.Clone(s.Scopes), oidc.OfflineAccess), ","))
 	default:
@@ -105,11 +106,11 @@ func (a *Account) explainRenewal(issuer string, s signin.Settings, configuration
 
 // explainMove prints the consequences of a provider's first address, or of another one.
 func (a *Account) explainMove(old, s signin.Settings) {
-	const consequence = "so users must sign in again when their credentials expire."
 	if old.URL == "" {
-		a.say("The provider's tokens are no longer accepted directly, %s", consequence)
+		a.say("AssumeRoleWithWebIdentity no longer accepts the tokens of the client %s.", s.Client)
 	} else {
-		a.say("Sessions from the previous URL %s can no longer be renewed, %s", old.URL, consequence)
+		a.say("Sessions from the previous URL %s can no longer be renewed, "+
+			"so users must sign in again when their credentials expire.", old.URL)
 	}
 	if slices.Contains(s.Scopes, oidc.OfflineAccess) && !slices.Contains(old.Scopes, oidc.OfflineAccess) {
 		a.say("Sign-ins now request the scope offline_access. Allow it for the client, or the provider may reject them.")
@@ -120,7 +121,7 @@ func (a *Account) explainMove(old, s signin.Settings) {
 func (a *Account) describeClient(p *identity.Provider) [][2]string {
 	c := a.clientAt(p)
 	if c == nil {
-		return [][2]string{{"URL", "none, so users present the provider's tokens themselves; see keyward doctor"}}
+		return [][2]string{{"URL", "none, so users cannot sign in; see keyward doctor"}}
 	}
 	secret := "none"
 	if aws.ToBool(c.HasSecret) {

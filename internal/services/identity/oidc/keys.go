@@ -70,8 +70,6 @@ type Configuration struct {
 	Token         string `json:"token_endpoint"`
 
 	Userinfo          string `json:"userinfo_endpoint"`                              // may be empty
-	Device            string `json:"device_authorization_endpoint"`                  // RFC 8628; may be empty
-	Revocation        string `json:"revocation_endpoint"`                            // RFC 7009; may be empty
 	AnswersWithIssuer bool   `json:"authorization_response_iss_parameter_supported"` // RFC 9207
 	Scopes            any    `json:"scopes_supported"`                               // a list; another type must not make tokens invalid
 }

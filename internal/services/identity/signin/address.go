@@ -8,6 +8,8 @@ import (
 	"net/url"
 	"regexp"
 	"strings"
+
+	"keyward/internal/base/terminal"
 )
 
 // CallbackPath precedes the CallbackName in a redirect URI.
@@ -42,4 +44,9 @@ func ParseURL(text string) (string, error) {
 	}
 	defaultPort := map[string]string{"http": ":80", "https": ":443"}[u.Scheme]
 	return u.Scheme + "://" + strings.TrimSuffix(strings.TrimSuffix(u.Host, ":"), defaultPort), nil
+}
+
+// AddURLCommand returns the command that repairs a provider that is stored without a URL.
+func AddURLCommand(issuer, address string) string {
+	return terminal.Command("keyward", "admin", "sign-in", "add", "--issuer", issuer, "--url", address)
 }

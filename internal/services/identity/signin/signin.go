@@ -53,7 +53,8 @@ func IsTagValue(value string) bool {
 
 // Settings are the settings of a provider for sign-in.
 type Settings struct {
-	// URL is the installation's address, if people sign in through it. Without one, their own programs get and present the provider's tokens.
+	// URL is the installation's address, through which people sign in. Stored providers may lack it.
+	// Only AssumeRoleWithWebIdentity then works with them, for callers that have the provider's tokens.
 	URL         string
 	Client      string   // keyward's client ID at the provider
 	Name        string   // as in "Sign in with Okta"

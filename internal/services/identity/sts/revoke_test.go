@@ -13,11 +13,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 
 	"keyward/internal/api/audit"
-	"keyward/internal/api/operation"
-	"keyward/internal/base/fault"
 	"keyward/internal/services/identity"
 	"keyward/internal/services/identity/identitytest"
-	"keyward/internal/services/identity/oidc"
 	"keyward/internal/services/identity/signin"
 	service "keyward/internal/services/identity/sts"
 )
@@ -237,21 +234,4 @@ func TestUnverifiedAddresses(t *testing.T) {
 	c.refuses(unverified, `has not verified the address "ada@example.com"`)
 	c.refuses(changes{"email": nil}, `no claim "email"`)
 	c.signIn(nil)
-}
-
-func TestListingsOfRolesAreLimitedForEachSubject(t *testing.T) {
-	c := newCompany(t)
-	c.Stop()
-	people := service.NewSignIn(c.Identity, oidc.NewVerifier(nil, c.Now), identitytest.Account)
-	list := func(claims changes) error {
-		_, _, err := people.Roles(t.Context(), &operation.Call{Event: c.event()}, *c.issuer.ada(t, claims))
-		return err
-	}
-	for range 100 {
-		c.Must(list(nil))
-	}
-	if err := list(nil); !fault.Is(err, "ThrottlingException") {
-		t.Errorf("after the burst: %v", err)
-	}
-	c.Must(list(changes{"sub": "another"}))
 }

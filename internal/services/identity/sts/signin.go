@@ -2,7 +2,6 @@ package sts
 
 import (
 	"context"
-	"crypto/sha256"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -17,14 +16,13 @@ import (
 	"keyward/internal/services/identity/signin"
 )
 
-// SignIn has the steps of a sign-in that precede AssumeRoleWithWebIdentity, and its revocation. Anyone can call the steps, so they reveal
+// SignIn has the steps of a sign-in, and its revocation. Anyone can call the steps, so they reveal
 // nothing about roles before a token is verified. It may be used concurrently.
 type SignIn struct {
 	sessions sessions
 	account  string
-	byCaller *quota.Buckets[string]            // codes, by quota.Source
-	byAll    *quota.Buckets[string]            // codes, by provider
-	listings *quota.Buckets[[sha256.Size]byte] // of roles, by the hash of provider and subject, which may be long
+	byCaller *quota.Buckets[string] // codes, by quota.Source
+	byAll    *quota.Buckets[string] // codes, by provider
 }
 
 // Only the provider can tell a real code from a made-up one. These rates limit the codes that reach it, and the calls that wait for it.
@@ -33,9 +31,6 @@ var (
 	codesOfAll    = quota.Rate{PerSecond: 10, Burst: 60}
 )
 
-// listingsOfSubject limits how often a token makes keyward evaluate the trust policies of all roles.
-var listingsOfSubject = quota.Rate{PerSecond: 1, Burst: 100}
-
 const maxBuckets = 4096
 
 // NewSignIn returns the sign-in with the providers of an account.
@@ -43,7 +38,6 @@ func NewSignIn(i *identity.Service, tokens *oidc.Verifier, account string) *Sign
 	return &SignIn{
 		sessions: sessions{i, tokens}, account: account,
 		byCaller: quota.NewBuckets[string](maxBuckets), byAll: quota.NewBuckets[string](maxBuckets),
-		listings: quota.NewBuckets[[sha256.Size]byte](maxBuckets),
 	}
 }
 
@@ -95,36 +89,6 @@ func (s *SignIn) Begin(ctx context.Context, id string) (string, error) {
 	return configuration.Authorization, nil
 }
 
-// Redeem exchanges an authorization code for a verified ID token with a nonce. It sets the grant's client.
-func (s *SignIn) Redeem(ctx context.Context, c *operation.Call, id string, g oidc.Grant, nonce string) (string, error) {
-	p, err := s.provider(ctx, id)
-	if err != nil {
-		return "", err
-	}
-	if p.URL != "" {
-		return "", errOnlyThroughInstallation(p.URL)
-	}
-	if err := s.AdmitCode(c, p.ID); err != nil {
-		return "", err
-	}
-	g.Client = p.Client
-	token, err := s.sessions.verifier(p.record).Redeem(ctx, p.Issuer, g)
-	if err != nil {
-		return "", providerFault(p, err)
-	}
-	if parsed, err := oidc.Parse(token); err == nil && parsed.Issuer != p.Issuer {
-		return "", invalidToken("The token has the issuer %q instead of %s.", parsed.Issuer, p.Issuer)
-	}
-	_, claims, err := s.verify(ctx, c, token)
-	if err != nil {
-		return "", err
-	}
-	if claims.Nonce != nonce {
-		return "", invalidToken("The token has the nonce of another sign-in. Sign in again.")
-	}
-	return token, nil
-}
-
 // AdmitCode returns an error if too many codes go to a provider, from the caller or from all.
 func (s *SignIn) AdmitCode(c *operation.Call, id string) error {
 	if now := time.Now(); !s.byCaller.Take(quota.Source(c.Event.SourceIP), 1, codesOfCaller, now) || !s.byAll.Take(id, 1, codesOfAll, now) {
@@ -136,15 +100,6 @@ func (s *SignIn) AdmitCode(c *operation.Call, id string) error {
 // providerFault explains why a request to a provider failed. Details about the network are only in the log.
 func providerFault(p Provider, err error) error {
 	why := "returned a response that keyward cannot use. See the keyward server log for details."
-	if refusal, ok := errors.AsType[*oidc.RefusedError](err); ok {
-		return fault.New("IDPRejectedClaim", "%s rejected the authorization code (%s). "+
-			"The code may have expired or already been used. Sign in again.", p.Issuer, refusal.Reason)
-	}
-	if rejection, ok := errors.AsType[*oidc.ClientError](err); ok {
-		return fault.New("IDPRejectedClaim", "%s rejected the authorization code (%s). "+
-			"An administrator must register %s there as a public client, without a secret, "+
-			"or add --url and --client-secret-file to keyward admin sign-in add.", p.Issuer, rejection.Reason, p.Client)
-	}
 	if wrong, ok := errors.AsType[*oidc.WrongIssuerError](err); ok {
 		why = fmt.Sprintf("reports its issuer as %q. An administrator must register it with this issuer.", wrong.Actual)
 	} else if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
@@ -153,39 +108,6 @@ func providerFault(p Provider, err error) error {
 		why = "cannot be reached by keyward. Try again later, or use an access key."
 	}
 	return fault.New("IDPCommunicationError", "The identity provider %s %s", p.Issuer, why).Because(err)
-}
-
-// verify verifies the token of a sign-in, and makes its subject the caller.
-func (s *SignIn) verify(ctx context.Context, c *operation.Call, token string) (*identity.Provider, *claims, error) {
-	p, claims, err := s.sessions.verifyToken(ctx, s.account, token)
-	if fault.Is(err, "ExpiredTokenException") {
-		return nil, nil, fault.New("ExpiredTokenException", "The token expired at %s. Sign in again. If it is new, compare the clocks of "+
-			"keyward and the identity provider.", claims.Expiry.Time().UTC().Format(time.RFC3339))
-	}
-	if err != nil {
-		return nil, nil, err
-	}
-	identifyCaller(c, p, claims)
-	if claims.person == nil {
-		return nil, nil, invalidToken("Incorrect token audience: the token was not issued to the client with which people sign in to keyward.")
-	}
-	return p, claims, claims.checkRevocations(ctx, s.sessions, p, "")
-}
-
-// Roles returns the name of the sessions that a token opens, and the roles that it may assume. It is an error if there are none.
-func (s *SignIn) Roles(ctx context.Context, c *operation.Call, token string) (name string, roles []*identity.Entity, err error) {
-	p, claims, err := s.verify(ctx, c, token)
-	if err != nil {
-		return "", nil, err
-	}
-	if !s.listings.Take(sha256.Sum256([]byte(p.URL+" "+claims.Subject)), 1, listingsOfSubject, s.sessions.Now()) {
-		return "", nil, fault.New("ThrottlingException", "Rate exceeded")
-	}
-	if name, err = claims.sessionName(nil); err != nil {
-		return "", nil, err
-	}
-	roles, err = s.rolesOf(ctx, c, p, claims, name)
-	return name, roles, err
 }
 
 // rolesOf returns the roles that a person may assume in sessions with a name. It is an error if there are none.

@@ -5,7 +5,6 @@ import { quote } from '../../command.js'
 import { Button } from '../../kit/button.js'
 import { Command, Id } from '../../kit/copy.js'
 import { CheckField } from '../../kit/fields.js'
-import { Notice } from '../../kit/notice.js'
 import { Table } from '../../kit/table.js'
 import { Time } from '../../kit/time.js'
 import { useRead } from '../../live.js'
@@ -13,6 +12,7 @@ import { notify } from '../../notices.js'
 import { Problem } from '../../problem.js'
 import { html, useState } from '../../vendor/preact.js'
 import { admissions } from './admission.js'
+import { MissingUrl } from './missingurl.js'
 import { notifyRevoked, RevokedPeople, RevokeSessions } from './revoke.js'
 import { useTrusted } from './trusted.js'
 
@@ -62,8 +62,8 @@ function Provider({ arn, onRemove }) {
   const name = setting('name') || output.Url
   const client = clients.output?.Clients.find(({ ProviderId }) => ProviderId === idOf(arn))
   const direct = !client && output.ClientIDList.includes(setting('client-id') ?? '')
-  const issuer = direct && offered.output?.Providers.find(({ Id }) => Id === idOf(arn))?.Issuer
-  const users = client ? `Users who sign in through ${client.Url}` : direct ? 'Users whose clients get tokens directly from the provider' : clients.error ? 'Unknown' : 'Workloads with tokens from this provider'
+  const withoutUrl = direct && offered.output?.Providers.find(({ Id }) => Id === idOf(arn))
+  const users = client ? `Users who sign in through ${client.Url}` : direct ? 'Only callers that present tokens from this provider' : clients.error ? 'Unknown' : 'Workloads with tokens from this provider'
   const rows = roles.output && trustedBy && admissions(roles.output.Roles, trustedBy, arn, setting('groups-claim') || 'groups')
   return html`
     <section class="block" aria-label=${name}>
@@ -78,22 +78,13 @@ function Provider({ arn, onRemove }) {
         <div><dt>Creation time</dt><dd><${Time} at=${output.CreateDate} /></dd></div>
         ${client && html`<div class="wide"><dt>Redirect URI</dt><dd><${Id}>${client.RedirectUri}<//></dd></div>`}
       </dl>
-      ${issuer && html`<${HowToMove} issuer=${issuer} />`}
+      ${withoutUrl && html`<${MissingUrl} provider=${withoutUrl} />`}
       <${Problem} error=${roles.error ?? unread ?? clients.error} />
       <${Table} title=${`Roles for ${name}`} level=${2} rows=${rows} id=${(/** @type {Admission} */ row) => String(rows?.indexOf(row))} columns=${columns}
         empty="No role trusts this provider, so nobody can sign in with it." />
       ${revoking && html`<${RevokeSessions} name=${name} of=${{ ProviderId: idOf(arn) }} onClose=${() => setRevoking(false)} />`}
     </section>`
 }
-
-/** @param {{ issuer: string }} props */
-const HowToMove = ({ issuer }) => html`
-  <${Notice} is="atRisk" title="Migrate this provider to sign-in through keyward">
-    <p>Currently, <code>keyward login</code> sends the provider's token to any server that the user specifies. That server could use the token to access this installation.</p>
-    <p>Run this command with the URL that users use to reach keyward. The command prints a redirect URI. Register that URI with the provider. Users must then sign in
-      again, with <code>aws login</code> or a current <code>keyward login</code>.</p>
-    <${Command}>${`keyward admin sign-in add --issuer ${quote(issuer)} --url ${quote(location.origin)}`}<//>
-  <//>`
 
 const example = [
   `keyward admin sign-in add --name Example --url ${quote(location.origin)}`,
