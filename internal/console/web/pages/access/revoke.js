@@ -67,7 +67,7 @@ function RevokePerson({ onClose }) {
   const [name, setName] = useState('')
   return html`
     <${ActionDialog} title="Revoke a person" submit="Revoke" operations=${[operation('keyward', 'RevokeSessions', { Person: bare(name) })]} changed=${!!name}
-      onCancel=${onClose} onDone=${(/** @type {any[]} */ [output]) => { onClose(); notifyRevoked(output, true) }}>
+      command=${bare(name) ? undefined : ''} onCancel=${onClose} onDone=${(/** @type {any[]} */ [output]) => { onClose(); notifyRevoked(output, true) }}>
       <${TextField} label="Person" hint="Email address, user name from the event history, or user ID at the provider. Not case-sensitive." value=${name} onInput=${setName}
         required maxlength=${512} autocomplete="off" />
       <p>The person's sessions, including chained role sessions, are revoked within a second. They cannot sign in until you unblock them. Disable their account at the provider, too.</p>
