@@ -50,7 +50,7 @@ func TestSurface(t *testing.T) {
 	}
 	released := strings.Split(strings.TrimSpace(s.read(releasedSurface)), "\n")
 	for _, line := range released {
-		isRemoved := slices.Contains(removedOnPurpose, line)
+		isRemoved := isRemovedOnPurpose(line)
 		if s.lines[line] == isRemoved && !strings.HasPrefix(line, "needs ") { // a required flag may become optional
 			t.Errorf("%s: exists: %t, in removedOnPurpose: %t", line, s.lines[line], isRemoved)
 		}
@@ -67,7 +67,33 @@ func TestSurface(t *testing.T) {
 const releasedSurface = "testdata/surface-" + keywardtest.LastRelease + ".txt"
 
 // removedOnPurpose has the lines of releasedSurface for which the changelog gives an upgrade step.
-var removedOnPurpose = []string{"flag demo: --data="}
+// The line of a command also stands for its flags.
+var removedOnPurpose = []string{
+	"flag demo: --data=",
+	"command admin backup-elsewhere",
+	"command admin copies",
+	"command admin forget-machine",
+	"command admin hand-over",
+	"command admin machines",
+	"command admin sign-in readmit",
+	"command admin where",
+	"flag admin rotate-root-key: --adopt",
+	"flag doctor: --endings",
+	"flag load: --for=",
+	"flag login: --device",
+	"operation keyward ListSignInRoles",
+	"operation keyward RedeemSignInCode",
+}
+
+func isRemovedOnPurpose(line string) bool {
+	if flag, isFlag := strings.CutPrefix(line, "flag "); isFlag {
+		command, _, _ := strings.Cut(flag, ":")
+		if slices.Contains(removedOnPurpose, "command "+command) {
+			return true
+		}
+	}
+	return slices.Contains(removedOnPurpose, line)
+}
 
 // surface collects the lines of the current version.
 type surface struct {

@@ -22,10 +22,15 @@ const base64url = bytes => toBase64(bytes).replaceAll('+', '-').replaceAll('/', 
 
 const random = () => base64url(crypto.getRandomValues(new Uint8Array(32)))
 
-/** listProviders returns the providers of the sign-in page. It does not wait while keyward throttles it. */
+/**
+ * listProviders returns the providers of the sign-in page. It does not wait while keyward throttles it.
+ *
+ * @returns {Promise<{ providers: Provider[], withoutUrl: AWS.ProviderWithoutUrl[] }>}
+ */
 export async function listProviders() {
   const { InstallationProviders, Providers, Region } = await anonymous.send(operation('keyward', 'ListSignInProviders'), '')
-  return { providers: InstallationProviders.map(provider => ({ ...provider, Region })), withoutUrl: Providers }
+  const providers = InstallationProviders.map((/** @type {AWS.InstallationProvider} */ provider) => ({ ...provider, Region }))
+  return { providers, withoutUrl: Providers }
 }
 
 /** otherAddress returns the installation's address if a provider works only there, and this page has another one. @param {Provider} provider */
