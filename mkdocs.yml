@@ -119,6 +119,7 @@ nav:
       - docs/reference/threat-model.md
       - docs/reference/cryptography.md
       - docs/reference/cli.md
+      - docs/reference/json-output.md
       - docs/reference/doctor-reference.md
       - docs/reference/compatibility.md
       - docs/reference/tested-integrations.md
