@@ -2,9 +2,11 @@ package server
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"keyward/internal/base/arn"
+	"keyward/internal/base/fault"
 	"keyward/internal/installation"
 	"keyward/internal/nodes/lease"
 	"keyward/internal/services/cloudtrail"
@@ -28,6 +30,7 @@ func (i *core) openTrail(ctx context.Context, dir string, shared bool) error {
 		Store: i.data.DB.Trail(), Sealer: i.data.Root, Dir: dir, Bucket: bucket, Shared: shared, DeferIndexing: true,
 		Days: i.common.TrailDays, Now: i.clock.Now, Horizon: i.horizon.Time, Log: i.common.Log, RegionSetting: installation.RegionSetting,
 		RestoreSetting: installation.RestoreSetting, ClockWrong: i.horizon.Outvoted,
+		OlderNodes: i.olderNodes,
 		Regions: func(ctx context.Context, caller arn.Scope) ([]string, error) {
 			return i.network.Regions(ctx, caller) // the network opens later
 		},
@@ -39,7 +42,8 @@ func (i *core) openTrail(ctx context.Context, dir string, shared bool) error {
 
 		ctx, cancel := context.WithTimeout(context.Background(), lastDeliveryTimeout)
 		defer cancel()
-		if err := i.trail.Deliver(ctx); err != nil { // the events are in the database
+		err := i.trail.Deliver(ctx)
+		if err != nil && !errors.Is(err, fault.ErrUpgradeUnfinished) { // the events are in the database
 			i.common.Log.Error("delivering the audit trail failed; the next start does the rest",
 				"error", err)
 		}

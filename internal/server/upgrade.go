@@ -11,3 +11,13 @@ func (n *node) finishUpgrade(ctx context.Context) error {
 	}
 	return err
 }
+
+// olderNodes reports whether nodes of the last release may still use the database.
+func (i *core) olderNodes(ctx context.Context) (bool, error) {
+	if i.data.Node == nil {
+		return false, nil
+	}
+
+	finished, err := i.data.DB.UpgradeFinished(ctx)
+	return !finished, err
+}

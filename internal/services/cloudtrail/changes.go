@@ -46,7 +46,7 @@ func ReadChanges(ctx context.Context, dir string, since time.Time) (found Change
 		if kind, _, at, ok := readPath(path); err != nil || !ok || kind != Log || at.Add(time.Minute).Before(since) {
 			return cmp.Or(err, ctx.Err())
 		}
-		_, _, err = files.readLog(path, func(record []byte) error {
+		_, err = files.readLog(path, func(record []byte) error {
 			var r changeRecord
 			err := json.Unmarshal(record, &r, jsontext.AllowDuplicateNames(true))
 			if err == nil && !r.Time.Before(since) {

@@ -1,7 +1,6 @@
 package cloudtrail
 
 import (
-	"compress/gzip"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -32,7 +31,7 @@ func (s *Service) writeUnlessConflict(f *File, write func(io.Writer) error) (con
 
 	var existing string
 	if info.Mode().IsRegular() { // reading a pipe would block
-		existing, err = hashText(name)
+		existing, err = hashTextOfFile(name)
 	}
 	if err == nil && existing == hex.EncodeToString(text.Sum(nil)) {
 		return false, writeCompressed(name, f, write) // an interrupted delivery
@@ -43,22 +42,14 @@ func (s *Service) writeUnlessConflict(f *File, write func(io.Writer) error) (con
 	return true, writeCompressed(name+conflictSuffix, f, write)
 }
 
-// hashText returns File.Hash for an existing file.
-func hashText(name string) (_ string, err error) {
+func hashTextOfFile(name string) (string, error) {
 	file, err := os.Open(name)
 	if err != nil {
 		return "", err
 	}
-	defer func() { err = errors.Join(err, file.Close()) }()
 
-	unpacked, err := gzip.NewReader(file)
-	if err != nil {
-		return "", err
-	}
-
-	text := sha256.New()
-	_, err = io.Copy(text, io.LimitReader(unpacked, maxLog))
-	return hex.EncodeToString(text.Sum(nil)), err
+	hash, err := hashText(file, maxLog, nil)
+	return hash, errors.Join(err, file.Close())
 }
 
 // keepSignedDigest reports whether the existing digest at f's path has a signature file. If so,
@@ -70,7 +61,7 @@ func (s *Service) keepSignedDigest(f *File) (signed bool, err error) {
 
 	if existing.file != nil {
 		f.Hash = existing.hash
-		f.FileHash = existing.compressed
+		f.FileHash = existing.meta.FileHash
 		f.Signature = existing.meta.Signature
 	}
 	return s.has(f)

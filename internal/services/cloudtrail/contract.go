@@ -86,6 +86,7 @@ type Store interface {
 	// Planned lists the files that may be incomplete or missing on disk, oldest first.
 	Planned(ctx context.Context) ([]*File, error)
 	// Written records that the file is durable, and stores the fields that are known since then.
+	// If another node has recorded the same text, its FileHash stays, and f gets it.
 	Written(ctx context.Context, f *File) error
 	LogContents
 	// Listed returns a digest's log files in order.
@@ -211,7 +212,7 @@ type File struct {
 
 	Written   bool      // the following fields are set once this is true
 	Hash      string    // hex SHA-256 of the text
-	FileHash  string    // hex SHA-256 of the compressed file
+	FileHash  string    // hex SHA-256 of the first compressed copy; digests contain it, but nothing compares it
 	Oldest    time.Time // of the events; zero if a digest lists no file
 	Newest    time.Time
 	Signature string // of a digest, in hex

@@ -18,8 +18,8 @@ const (
 	compareWindow = time.Hour
 )
 
-// errOtherContent is returned for a copy that would differ from the original.
-var errOtherContent = errors.New("the database no longer has the events as they were delivered, or another release of keyward compressed them")
+// errOtherContent is returned for a copy that would not have the original's text.
+var errOtherContent = errors.New("the database no longer has the events as they were delivered")
 
 // copyFiles writes the files of other nodes that the directory lacks. It skips files whose events may be
 // pruned. It also notes when any node last delivered log files.

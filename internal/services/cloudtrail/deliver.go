@@ -1,11 +1,7 @@
 package cloudtrail
 
 import (
-	"bufio"
-	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -18,7 +14,6 @@ import (
 	"keyward/internal/base/arn"
 	"keyward/internal/base/durable"
 	"keyward/internal/base/fault"
-	"keyward/internal/base/stablegzip"
 )
 
 // logsDue reports whether log files must be delivered.
@@ -44,6 +39,11 @@ func (s *Service) deliverDue(ctx context.Context) error {
 	if now.Sub(s.delivered) < logEvery {
 		return nil
 	}
+	if older, err := s.config.OlderNodes(ctx); err != nil {
+		return err
+	} else if older {
+		return s.leaveToOlderNodes(ctx, now)
+	}
 	if err := s.deliverLogs(ctx); err != nil {
 		return err
 	}
@@ -53,6 +53,16 @@ func (s *Service) deliverDue(ctx context.Context) error {
 	}
 	err = s.deliverDigests(ctx, scopes, func(last *File, open Undigested) bool { return digestDue(last, open, now) })
 	if err == nil {
+		s.complete.Store(now.UnixMilli())
+	}
+	return err
+}
+
+// leaveToOlderNodes skips a delivery that is due; see Config.OlderNodes. DeliveryAge keeps growing
+// if events wait and no other node delivers them.
+func (s *Service) leaveToOlderNodes(ctx context.Context, now time.Time) error {
+	waiting, err := s.config.Store.Undelivered(ctx)
+	if err == nil && len(waiting) == 0 {
 		s.complete.Store(now.UnixMilli())
 	}
 	return err
@@ -111,6 +121,11 @@ func (s *Service) Deliver(ctx context.Context) error {
 	}
 	if s.config.ClockWrong() {
 		return errWrongClock
+	}
+	if older, err := s.config.OlderNodes(ctx); err != nil {
+		return errors.Join(err, s.FlushIndex(ctx))
+	} else if older {
+		return fault.ErrUpgradeUnfinished
 	}
 	if err := s.CatchUp(ctx); err != nil {
 		return errors.Join(err, s.FlushIndex(ctx))
@@ -252,7 +267,7 @@ func (s *Service) write(ctx context.Context, f *File) error {
 	return s.config.Store.Written(ctx, f)
 }
 
-// writeFile writes a file to the directory. Repeating it results in the same file.
+// writeFile writes a file to the directory. Repeating it results in the same text.
 func (s *Service) writeFile(ctx context.Context, f *File) error {
 	var err error
 	if err = durable.Mkdir(filepath.Dir(s.file(f.Path))); err == nil {
@@ -320,25 +335,4 @@ func (s *Service) writeDigest(ctx context.Context, f *File) error {
 		return err
 	}
 	return durable.WriteFile(s.file(sidecar(f.Path)), metadata{f.Signature, signatureName, f.FileHash}.text())
-}
-
-// writeCompressed writes a file with the text of write, and sets its hashes. Files that are written again must have the same bytes.
-func writeCompressed(name string, f *File, write func(io.Writer) error) error {
-	return durable.WriteWith(name, func(file io.Writer) error {
-		text, raw := sha256.New(), sha256.New()
-		buffered := bufio.NewWriterSize(io.MultiWriter(file, raw), 64<<10)
-		w := stablegzip.NewWriter(buffered)
-		if err := write(io.MultiWriter(w, text)); err != nil {
-			return err
-		}
-		if err := cmp.Or(w.Close(), buffered.Flush()); err != nil {
-			return err
-		}
-		fileHash := hex.EncodeToString(raw.Sum(nil))
-		if f.Written && fileHash != f.FileHash {
-			return errOtherContent
-		}
-		f.Hash, f.FileHash = hex.EncodeToString(text.Sum(nil)), fileHash
-		return nil
-	})
 }

@@ -9,9 +9,8 @@ import (
 	"time"
 )
 
-// digestFile is the text of a digest (CloudTrail User Guide, "CloudTrail digest file structure"). keyward adds the
-// hashes of the compressed files. CloudTrail hashes only the text, and some bits of a compressed file can
-// change without changing the text.
+// digestFile is the text of a digest (CloudTrail User Guide, "CloudTrail digest file structure"). keyward adds
+// File.FileHash, because digests that were signed with it are written again from the database.
 type digestFile struct {
 	AccountID             string    `json:"awsAccountId"`
 	Start                 string    `json:"digestStartTime"`
@@ -104,8 +103,7 @@ func readDigest(text []byte) (*digestFile, error) {
 	return &d, nil
 }
 
-// metadata is the content of a digest's sidecar file: the metadata that S3 would store with the object, and the hash of
-// the compressed file.
+// metadata is the content of a digest's sidecar file: the metadata that S3 would store with the object, and File.FileHash.
 type metadata struct {
 	Signature string `json:"x-amz-meta-signature"`
 	Algorithm string `json:"x-amz-meta-signature-algorithm"`

@@ -65,3 +65,6 @@ func SearchAtMost(s *Service, events int) { s.maxSearched = events }
 
 // PutSigned stores a signed setting.
 var PutSigned = (*Service).putSigned
+
+// HashText hashes the text of a compressed file.
+var HashText = hashText

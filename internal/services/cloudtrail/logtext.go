@@ -8,7 +8,6 @@ import (
 	"io"
 
 	"github.com/go-json-experiment/json/jsontext"
-	fastgzip "github.com/klauspost/compress/gzip"
 )
 
 // Sizes of a log file in bytes. Its text is never in memory as a whole.
@@ -52,15 +51,10 @@ func compareLog(ctx context.Context, store LogContents, f File) (same, some bool
 	return hex.EncodeToString(text.Sum(nil)) == f.Hash, some, err
 }
 
-// readLog calls each with the records of a delivered log file, and returns the hashes of its text and of the file.
-func (v *verifier) readLog(path string, each func(record []byte) error) (hash, fileHash string, err error) {
-	text := sha256.New()
-	fileHash, err = v.stream(path, maxLog, func(file io.Reader) error {
-		unpacked, err := fastgzip.NewReader(file)
-		if err != nil {
-			return err
-		}
-		next := &io.LimitedReader{R: io.TeeReader(io.LimitReader(unpacked, maxLog), text), N: maxSegment} // limits each record
+// readLog calls each with the records of a delivered log file, and returns the hash of its text.
+func (v *verifier) readLog(path string, each func(record []byte) error) (hash string, err error) {
+	return v.readText(path, func(text io.Reader) error {
+		next := &io.LimitedReader{R: text, N: maxSegment} // limits each record
 		d := jsontext.NewDecoder(next, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 		for range 3 { // {"Records":[
 			if _, err := d.ReadToken(); err != nil {
@@ -76,8 +70,15 @@ func (v *verifier) readLog(path string, each func(record []byte) error) (hash, f
 				return err
 			}
 		}
-		_, err = io.Copy(io.Discard, next)
+		return nil
+	})
+}
+
+// readText is hashText for a file in the directory.
+func (v *verifier) readText(path string, read func(text io.Reader) error) (hash string, err error) {
+	err = v.stream(path, maxLog, func(file io.Reader) (err error) {
+		hash, err = hashText(file, maxLog, read)
 		return err
 	})
-	return hex.EncodeToString(text.Sum(nil)), fileHash, err
+	return hash, err
 }

@@ -227,7 +227,7 @@ func (v *verifier) intact(digest *File, logs []*File) bool {
 		return false
 	}
 	v.verifySignature(c)
-	if c.compressed != digest.FileHash || len(c.file.LogFiles) != len(logs) {
+	if c.hash != digest.Hash || len(c.file.LogFiles) != len(logs) {
 		v.addFinding(c.path, "changed: the database describes another file")
 	}
 	v.verifyLogs(c)

@@ -15,8 +15,8 @@ import (
 // Rewrite fills an empty directory with the files that the database lists as delivered, for an installation that was restored from a backup.
 //
 // The oldest files cannot be written if their events were pruned, or left out of the backup. Rewrite records them as removed, so that Verify
-// accepts the directory. It returns the number of other files that it could not write, because their events are damaged or deleted, or another
-// release compressed them differently. Verify reports these as missing.
+// accepts the directory. It returns the number of other files that it could not write, because their events are damaged or deleted.
+// Verify reports these as missing.
 func (s *Service) Rewrite(ctx context.Context) (missing int, err error) {
 	if err := durable.Mkdir(s.config.Dir); err != nil {
 		return 0, err

@@ -68,6 +68,11 @@ type Config struct {
 	Horizon func(context.Context) time.Time
 	// ClockWrong reports whether Now is known to be wrong. Then no files are delivered, because their dates would stay in the chain of digests.
 	ClockWrong func() bool
+	// OlderNodes reports whether a node of release 0.11.0 may use the Store. Nil means never. Then
+	// this process only copies files. Such a node cannot copy a file whose bytes it would not have
+	// written, so its uploads would leave gaps in the bucket. It also overwrites File.FileHash if it
+	// writes the same file at the same time, even after a digest has signed the first value.
+	OlderNodes func(context.Context) (bool, error)
 	Log        *slog.Logger
 }
 
@@ -115,6 +120,9 @@ func New(c Config) *Service {
 	}
 	if c.ClockWrong == nil {
 		c.ClockWrong = func() bool { return false }
+	}
+	if c.OlderNodes == nil {
+		c.OlderNodes = func(context.Context) (bool, error) { return false, nil }
 	}
 	s := &Service{config: c, lookups: quota.NewBuckets[arn.Scope](maxLookups), wake: make(chan struct{}, 1), moved: make(chan struct{}, 1)}
 	s.maxSearched, s.packSize = maxSearched, packBytes

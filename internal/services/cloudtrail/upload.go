@@ -1,6 +1,7 @@
 package cloudtrail
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -82,12 +83,17 @@ func (v *verifier) missingDigests(ctx context.Context, chain []*chained, to Obje
 func (v *verifier) upload(ctx context.Context, c *chained, to Objects) (files int, err error) {
 	put := func(path, hash string, headers map[string]string) error {
 		body, err := v.bytes(path, maxLog)
-		if err == nil && hexSHA256(body) != hash {
-			err = fmt.Errorf("%s: changed: its SHA-256 is not %s", v.file(path), hash)
+		if err != nil {
+			return err
 		}
-		if err == nil {
-			err = to.Put(ctx, c.file.Bucket, path, body, headers)
+
+		if found, err := hashText(bytes.NewReader(body), maxLog, nil); err != nil {
+			return fmt.Errorf("%s: changed: %w", v.file(path), err)
+		} else if found != hash {
+			return fmt.Errorf("%s: changed: the SHA-256 of its text is not %s", v.file(path), hash)
 		}
+
+		err = to.Put(ctx, c.file.Bucket, path, body, headers)
 		if err == nil {
 			files++
 		}
@@ -97,11 +103,11 @@ func (v *verifier) upload(ctx context.Context, c *chained, to Objects) (files in
 		if !isTrailFile(l.Object) { // from a forged row, which Verify reports
 			continue
 		}
-		err := put(l.Object, l.FileHash, nil)
+		err := put(l.Object, l.HashValue, nil)
 		removed := errors.Is(err, fs.ErrNotExist) && !v.paths[aws.ToString(c.file.PreviousObject)] // RemoveEarly can end among the oldest digest's files
 		if err != nil && !removed {
 			return files, err
 		}
 	}
-	return files, put(c.path, c.meta.FileHash, c.meta.headers())
+	return files, put(c.path, c.hash, c.meta.headers())
 }

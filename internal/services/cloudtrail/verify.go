@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -67,6 +65,7 @@ type Report struct {
 func Verify(ctx context.Context, s Source) (Report, error) {
 	v := verifier{Source: s, paths: map[string]bool{}, digests: map[arn.Scope][]*chained{}, listed: map[string]bool{}, known: map[string]*File{}}
 	v.spans = map[string]eventSpan{}
+	v.matching = map[*File]bool{}
 	// List files first: each file is recorded in the database before it is written, so all files found now will be
 	// known.
 	if err := v.walk(); err != nil {
@@ -100,6 +99,9 @@ type verifier struct {
 	report  Report
 
 	spans map[string]eventSpan // of the log files in verified digests; nil if it is not needed
+	// matching has the log files whose text is known to have the database's hash, so that they are
+	// decompressed only once. It is nil if it is not needed.
+	matching map[*File]bool
 
 	early     Early // see earlySetting
 	mayRemove bool  // the present key has signed early; a retired one may be stolen
@@ -109,12 +111,11 @@ type verifier struct {
 
 // chained is a digest file. file is nil if it could not be read.
 type chained struct {
-	path       string
-	end        time.Time
-	file       *digestFile
-	hash       string
-	compressed string
-	meta       metadata
+	path string
+	end  time.Time
+	file *digestFile
+	hash string
+	meta metadata
 }
 
 func (v *verifier) addFinding(path, format string, args ...any) {
@@ -249,10 +250,7 @@ func (v *verifier) read(c *chained) {
 		v.addFinding(c.path, "changed: %v", err)
 		return
 	}
-	c.file, c.hash, c.compressed = d, hexSHA256(text), hexSHA256(raw)
-	if c.compressed != c.meta.FileHash {
-		v.addFinding(c.path, "changed: its SHA-256 is %s, the sidecar says %s", c.compressed, c.meta.FileHash)
-	}
+	c.file, c.hash = d, hexSHA256(text)
 }
 
 // file returns the name of a file in the directory, even for a path that begins with "..".
@@ -260,38 +258,36 @@ func (v *verifier) file(path string) string { return filepath.Join(v.Dir, filepa
 
 // bytes reads a file with at most limit bytes.
 func (v *verifier) bytes(path string, limit int64) (all []byte, err error) {
-	_, err = v.stream(path, limit, func(file io.Reader) (err error) {
+	err = v.stream(path, limit, func(file io.Reader) (err error) {
 		all, err = io.ReadAll(file)
 		return err
 	})
 	return all, err
 }
 
-// stream calls read with a file of at most limit bytes, and returns the hash of the bytes that were read. Someone may have replaced the file by
+// stream calls read with a file of at most limit bytes. Someone may have replaced the file by
 // anything, even by a link to a file outside of the directory.
-func (v *verifier) stream(path string, limit int64, read func(io.Reader) error) (hash string, err error) {
+func (v *verifier) stream(path string, limit int64, read func(io.Reader) error) (err error) {
 	folder, err := os.OpenRoot(v.Dir)
 	if err != nil {
-		return "", err
+		return err
 	}
 	defer func() { err = errors.Join(err, folder.Close()) }()
 	path = filepath.FromSlash(path)
 	info, err := folder.Stat(path)
 	switch {
 	case err != nil:
-		return "", err
+		return err
 	case !info.Mode().IsRegular():
-		return "", errors.New("not a regular file") // reading a pipe would block
+		return errors.New("not a regular file") // reading a pipe would block
 	case info.Size() > limit:
-		return "", fmt.Errorf("%d bytes long, but the maximum for this type of file is %d", info.Size(), limit)
+		return fmt.Errorf("%d bytes long, but the maximum for this type of file is %d", info.Size(), limit)
 	}
 	file, err := folder.Open(path)
 	if err != nil {
-		return "", err
+		return err
 	}
-	raw := sha256.New()
-	err = errors.Join(read(io.TeeReader(file, raw)), file.Close())
-	return hex.EncodeToString(raw.Sum(nil)), err
+	return errors.Join(read(file), file.Close())
 }
 
 func (v *verifier) verifySignature(c *chained) {
@@ -315,9 +311,9 @@ func (v *verifier) verifySignature(c *chained) {
 	}
 }
 
-// hasHashesOf reports whether c has the hashes and the signature of the digest before it.
-func (c *chained) hasHashesOf(previous *chained) bool {
-	return aws.ToString(c.file.PreviousHashValue) == previous.hash && aws.ToString(c.file.PreviousFileHash) == previous.compressed &&
+// hasHashOf reports whether c has the hash and the signature of the digest before it.
+func (c *chained) hasHashOf(previous *chained) bool {
+	return aws.ToString(c.file.PreviousHashValue) == previous.hash &&
 		aws.ToString(c.file.PreviousSignature) == previous.meta.Signature
 }
 
@@ -332,7 +328,7 @@ func (v *verifier) verifyLink(c, previous *chained) {
 		if !v.beforeRange(named) {
 			v.addFinding(named, "missing: %s lists it as the previous digest", c.path)
 		}
-	case previous != nil && previous.file != nil && !c.hasHashesOf(previous):
+	case previous != nil && previous.file != nil && !c.hasHashOf(previous):
 		v.addFinding(previous.path, "changed: %s records a different hash or signature for it", c.path)
 	}
 }
@@ -344,15 +340,15 @@ func (v *verifier) verifyLogs(c *chained) {
 		}
 		v.listed[l.Object] = true
 		v.noteSpan(l, c.path)
-		v.verifyLog(l.Object, l.HashValue, l.FileHash, c.path)
+		v.verifyLog(l.Object, l.HashValue, c.path)
 	}
 }
 
-// verifyLog compares a log file with the hashes in by, which is a digest or the database.
-func (v *verifier) verifyLog(path, hash, fileHash, by string) {
+// verifyLog compares a log file with the hash in by, which is a digest or the database.
+func (v *verifier) verifyLog(path, hash, by string) {
 	var records int
 	var repairs []Repair
-	text, raw, err := v.readLog(path, func(record []byte) error {
+	text, err := v.readLog(path, func(record []byte) error {
 		records, repairs = records+1, appendRepair(repairs, record)
 		return nil
 	})
@@ -368,9 +364,10 @@ func (v *verifier) verifyLog(path, hash, fileHash, by string) {
 		v.addFinding(path, "changed: %v", err)
 	case text != hash:
 		v.addFinding(path, "changed: the SHA-256 of its text is %s, %s says %s", text, by, hash)
-	case raw != fileHash:
-		v.addFinding(path, "changed: its SHA-256 is %s, %s says %s", raw, by, fileHash)
 	default:
+		if f := v.known[path]; f != nil && v.matching != nil {
+			v.matching[f] = f.Hash == text
+		}
 		v.report.Records += records
 		v.report.Repairs = append(v.report.Repairs, repairs...)
 	}
@@ -411,10 +408,10 @@ func (v *verifier) verifyUndigested(path string, scope arn.Scope, at time.Time) 
 	f := v.known[path]
 	switch chain := v.digests[scope]; {
 	case f != nil && f.Digest != 0 && !v.To.IsZero():
-		v.verifyLog(path, f.Hash, f.FileHash, "the database") // listed in a digest after the range
+		v.verifyLog(path, f.Hash, "the database") // listed in a digest after the range
 	case f != nil:
 		v.report.Undigested++
-		v.verifyLog(path, f.Hash, f.FileHash, "the database")
+		v.verifyLog(path, f.Hash, "the database")
 	case v.Store != nil:
 		v.addFinding(path, "added: the database has no record of this file")
 	case len(chain) > 0 && at.Before(chain[len(chain)-1].end.Truncate(time.Minute)) && v.To.IsZero():
@@ -454,18 +451,19 @@ func (v *verifier) verifyKnown(ctx context.Context) error {
 }
 
 func (v *verifier) verifyOne(ctx context.Context, f *File) error {
-	raw, err := v.stream(f.Path, maxLog, func(file io.Reader) error {
-		_, err := io.Copy(io.Discard, file)
-		return err
-	})
+	if v.matching[f] {
+		return v.verifyContents(ctx, f)
+	}
+
+	hash, err := v.readText(f.Path, nil)
 	if errors.Is(err, fs.ErrNotExist) {
 		if !v.Shared || f.End.Before(v.Now.Add(-2*copyEvery)) {
 			v.addFinding(f.Path, "missing: the database says that it was delivered")
 		}
 		return nil
 	}
-	if err != nil || raw != f.FileHash {
-		v.addFinding(f.Path, "changed: its SHA-256 is not %s, as the database says", f.FileHash)
+	if err != nil || hash != f.Hash {
+		v.addFinding(f.Path, "changed: the SHA-256 of its text is not %s, as the database says", f.Hash)
 		return nil
 	}
 	if f.Kind != Log {

@@ -108,12 +108,21 @@ func (t transaction) insertFile(f *cloudtrail.File) (seq int64, err error) {
 
 // Written implements cloudtrail.Store.
 func (t Trail) Written(ctx context.Context, f *cloudtrail.File) error {
+	var fileHash string
 	err := t.change(ctx, nil, func(tx transaction) error {
-		return tx.modify(`UPDATE trail_file SET written = 1, hash = ?, file_hash = ?, oldest_ms = ?, newest_ms = ?, signature = ?
-			WHERE seq = ?`, f.Hash, f.FileHash, millis(f.Oldest), millis(f.Newest), f.Signature, f.Seq)
+		err := tx.tx.QueryRowContext(tx.ctx, `UPDATE trail_file
+			SET file_hash = CASE WHEN written = 1 AND hash = ?1 THEN file_hash ELSE ?2 END,
+				written = 1, hash = ?1, oldest_ms = ?3, newest_ms = ?4, signature = ?5
+			WHERE seq = ?6 RETURNING file_hash`,
+			f.Hash, f.FileHash, millis(f.Oldest), millis(f.Newest), f.Signature, f.Seq).Scan(&fileHash)
+		if errors.Is(err, sql.ErrNoRows) {
+			return fault.ErrNotFound
+		}
+		return err
 	})
 	if err == nil {
 		f.Written = true
+		f.FileHash = fileHash
 	}
 	return err
 }

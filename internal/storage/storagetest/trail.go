@@ -274,6 +274,13 @@ func logFiles(t *testing.T, e engine[cloudtrail.Store]) {
 	planned := must.Value(e.Store.Planned(ctx))(t)
 	wantEqual(t, []*cloudtrail.File{a, b}, planned)
 	written(t, e, a)
+
+	// Another node compresses the same text differently, but a digest may have signed the first hash.
+	again := *a
+	again.FileHash = "ef"
+	must.Do(t, e.Store.Written(ctx, &again))
+	wantEqual(t, *a, again)
+
 	planned = must.Value(e.Store.Planned(ctx))(t)
 	wantEqual(t, []*cloudtrail.File{b}, planned)
 
