@@ -164,6 +164,7 @@ func TestRunnersReachOnlyDev(t *testing.T) {
 		"own list":        {"tox.ini", "[testenv]\n[testenv:py-{unit,aws}]\npass_env = OWN\n" + ini + " yes"},
 		"pyproject.toml":  {"pyproject.toml", "[tool.tox.env.py-aws]\npass_env = ['OWN']\n" + toml},
 		"tox.toml":        {"tox.toml", "[env_run_base]\npass_env = ['OWN']\n[env.py-aws]\n" + toml},
+		"inline table":    {"tox.toml", "env_run_base = { pass_env = ['OWN'] }\n[env.py-aws]\n" + toml},
 	} {
 		t.Run("tox with "+name, func(t *testing.T) {
 			p.save(t, c.file, strings.Replace(c.text, "[testenv", "[tox]\nenv_list = py-aws\n[testenv", 1))

@@ -23,7 +23,7 @@ func NumberOfKeys(n int) string {
 func (f File) Summary() string {
 	var parts []string
 	if f.Readable {
-		parts = []string{f.Made.UTC().Format(minuteLayout), NumberOfKeys(f.Keys), "series " + f.Series}
+		parts = []string{terminal.Minute(f.Made), NumberOfKeys(f.Keys), "series " + f.Series}
 	}
 	if f.Problem != "" {
 		parts = append(parts, terminal.Visible(f.Problem))

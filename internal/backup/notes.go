@@ -22,8 +22,6 @@ const UndoneByRestore = `A restore undoes every change since the backup:
   - The root key reverts to the one in the backup: if it was rotated since then, rotate it again.
 `
 
-const minuteLayout = "2006-01-02 15:04 UTC"
-
 // Note is something that the operator should know about a restore. Its text is safe to print.
 type Note struct {
 	Text    string
@@ -117,7 +115,7 @@ func (r Restored) hsmNotes(data string) (notes []Note) {
 func eventNotes(history *History, since time.Time) (notes []Note) {
 	if !since.IsZero() {
 		notes = append(notes, notef("This backup lacks the audit events before %s, because of its size limit "+
-			"or --event-days. Look for them in the original's log files or in an older backup.", since.UTC().Format(minuteLayout)))
+			"or --event-days. Look for them in the original's log files or in an older backup.", terminal.Minute(since)))
 	}
 
 	if history != nil {
@@ -132,7 +130,7 @@ func GapNotes(gaps []Gap, advice string) (notes []Note) {
 	for _, g := range gaps {
 		what := "the cluster's keys are not in the file"
 		if g.Since != nil {
-			what = "keys that were created after " + g.Since.UTC().Format(minuteLayout) + " are not in the file"
+			what = "keys that were created after " + terminal.Minute(*g.Since) + " are not in the file"
 		}
 
 		text := fmt.Sprintf("no HSM in %s could create a cluster backup, so %s; %s",

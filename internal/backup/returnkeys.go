@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"keyward/internal/base/secret"
+	"keyward/internal/base/terminal"
 	"keyward/internal/operator"
 	"keyward/internal/services/cloudtrail"
 )
@@ -60,7 +61,7 @@ func (r *KeyReturn) Plan(ctx context.Context) (map[string]operator.HsmLogin, err
 
 	if len(r.Names) == 0 && r.NeedsKeys == nil && slices.ContainsFunc(r.Candidates, r.mayUndoErasure) {
 		r.NeedsKeys = fmt.Errorf("%w, because the audit log shows only the deletions since %s",
-			ErrNeedsKeys, r.AuditLogSince.UTC().Format(minuteLayout))
+			ErrNeedsKeys, terminal.Minute(r.AuditLogSince))
 	}
 	return logins, nil
 }

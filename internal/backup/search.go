@@ -227,7 +227,7 @@ func missing(files []operator.BackupFile) (places []operator.KeyPlace) {
 		}
 		if name != "" {
 			p.Name = fmt.Sprintf("%d backup file(s) for %s, begun from %s to %s", len(times), name,
-				slices.MinFunc(times, time.Time.Compare).UTC().Format(minuteLayout), slices.MaxFunc(times, time.Time.Compare).UTC().Format(minuteLayout))
+				terminal.Minute(slices.MinFunc(times, time.Time.Compare)), terminal.Minute(slices.MaxFunc(times, time.Time.Compare)))
 			p.Detail = "this host cannot read any file at that location. If the files exist elsewhere, specify them with --files PATH"
 		}
 		places = append(places, p)

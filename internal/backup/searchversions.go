@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"keyward/internal/base/terminal"
 	"keyward/internal/operator"
 	"keyward/internal/storage/bucket"
 )
@@ -45,7 +46,7 @@ func (s Search) earlierVersions(
 		Name:    fmt.Sprintf("%d earlier object versions", len(rest)),
 		Finding: operator.NotSearched,
 		Detail: fmt.Sprintf("only the oldest %d were searched. The others were written since %s, "+
-			"and contain the key if it existed then", maxSearchedVersions, rest[0].Written.UTC().Format(minuteLayout)),
+			"and contain the key if it existed then", maxSearchedVersions, terminal.Minute(rest[0].Written)),
 		Until: untilExpired + "them",
 	})
 }

@@ -69,7 +69,7 @@ func (c *chain) eventEvidence(e *Event) Evidence {
 }
 
 // date formats a time for sentences.
-func date(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }
+func date(t time.Time) string { return terminal.Minute(t) }
 
 // count returns "1 key" or "3 keys".
 func count(n int, noun string) string {

@@ -292,7 +292,7 @@ func (b *LastFile) sealsOf(seals []Seal) string {
 }
 
 func (f InstallationFacts) checkCertificate(p Process) Check {
-	end := p.CertificateEnd.UTC().Format("2006-01-02 15:04 UTC")
+	end := date(p.CertificateEnd)
 	if f.Now.Before(p.CertificateDue) {
 		return Check{Name: CheckCertificate, Node: p.Node, State: StateWell, Text: "certificate valid until " + end}
 	}

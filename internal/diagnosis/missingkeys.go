@@ -60,8 +60,8 @@ func missingKeys(c *chain) (all []found) {
 
 		when, seen := "long ago", ""
 		if !c.HistorySince.IsZero() {
-			when = "before " + historyStart(c.HistorySince)
-			seen = " since " + historyStart(c.HistorySince) + ", when it begins"
+			when = "before " + date(c.HistorySince)
+			seen = " since " + date(c.HistorySince) + ", when it begins"
 		}
 
 		purpose := "Bring the key back, unless it was deleted on purpose " + when + ". " + outlookAfterRestore

@@ -202,7 +202,7 @@ func (f InstallationFacts) checkNightly() []Check {
 		return []Check{f.missingFile(CheckNightly)}
 	default:
 		return []Check{
-			well(CheckNightly, "the last backup file is from "+b.Time.UTC().Format("2006-01-02 15:04 UTC")),
+			well(CheckNightly, "the last backup file is from "+date(b.Time)),
 			well(CheckRestore, "the last backup passed a test restore, including its keys"),
 		}
 	}

@@ -75,15 +75,12 @@ type RetentionFacts struct {
 	Now    time.Time // by the installation's clock, like the other times
 }
 
-// historyStart formats Facts.HistorySince.
-func historyStart(since time.Time) string { return since.UTC().Format("2006-01-02 15:04 UTC") }
-
 // unseenHistory says since when the doctor can see, if it is less than AWS's 90 days.
 func (f *Facts) unseenHistory() []Unknown {
 	if f.HistorySince.IsZero() {
 		return nil
 	}
-	return []Unknown{Skipped(LinkCalls, "audit events before "+historyStart(f.HistorySince),
+	return []Unknown{Skipped(LinkCalls, "audit events before "+date(f.HistorySince),
 		"they are no longer in the database")}
 }
 

@@ -80,5 +80,3 @@ func DescribeHsmKeys(held []hsmproto.ManifestKey) string {
 }
 
 func short(hash string) string { return hash[:min(len(hash), 8)] }
-
-func minute(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }

@@ -157,13 +157,13 @@ func directoryPlace(d cloudhsm.HsmDirectory) KeyPlace {
 func backupPlace(h cloudhsm.BackupHolding) KeyPlace {
 	b := h.Backup
 	kind := cmp.Or(string(b.Kind), "backup")
-	p := found(PlaceBackup, b.ID, fmt.Sprintf("%s %s of %s", kind, b.ARN(), minute(b.Created)), h.Holding)
+	p := found(PlaceBackup, b.ID, fmt.Sprintf("%s %s of %s", kind, b.ARN(), terminal.Minute(b.Created)), h.Holding)
 	switch {
 	case p.Finding == Lacks:
 	case b.State == types.BackupStateDeleted:
 		p.Until = "keyward has removed the contents of this deleted backup, within a minute"
 	case b.State == types.BackupStatePendingDeletion:
-		p.Date, p.Until = &h.Ends, minute(h.Ends)+", when its pending deletion ends"
+		p.Date, p.Until = &h.Ends, terminal.Minute(h.Ends)+", when its pending deletion ends"
 	case b.Kind == cloudhsm.Checkpoint:
 		p.Until = "the next checkpoint, within three minutes of a change to the running cluster. " +
 			"A checkpoint that contains the last copy of a KMS key's material becomes a backup"
@@ -177,7 +177,7 @@ func backupPlace(h cloudhsm.BackupHolding) KeyPlace {
 			if h.Newest {
 				by += " if the cluster gets a newer backup"
 			}
-			p.Date, p.Until = &h.Ends, minute(h.Ends)+by+", or "+p.Until
+			p.Date, p.Until = &h.Ends, terminal.Minute(h.Ends)+by+", or "+p.Until
 		}
 		p.Until += ". It may contain the last copies of other keys"
 	}

@@ -134,12 +134,12 @@ func (s *keySearch) inDatabase(ctx context.Context, scope arn.Scope, name string
 	if s.past.deleted.IsZero() {
 		period := "in what remains of the audit log"
 		if since := completeSince(ctx, s.Trail); since != nil {
-			period = "since " + minute(*since)
+			period = "since " + terminal.Minute(*since)
 		}
 		s.note("No KMS key has the ID %s, and no deletion event was recorded for it in %s of account %s %s. Check the ID.",
 			s.Query.KmsKeyID, scope.Region, scope.Account, period)
 	} else {
-		s.note("KMS key %s was deleted on %s.", scope.Key(s.Query.KmsKeyID), minute(s.past.deleted))
+		s.note("KMS key %s was deleted on %s.", scope.Key(s.Query.KmsKeyID), terminal.Minute(s.past.deleted))
 	}
 	if s.past.externalKeyID != "" {
 		s.Places = append(s.Places, externalPlace(s.past.externalKeyID))
@@ -189,7 +189,7 @@ func recordPlace(k *keys.Key) KeyPlace {
 		}
 	}
 	if p.Date == nil || expiry.Before(*p.Date) {
-		p.Date, p.Until = &expiry, minute(expiry)+", when the imported key material expires"
+		p.Date, p.Until = &expiry, terminal.Minute(expiry)+", when the imported key material expires"
 	}
 	return p
 }
@@ -198,7 +198,7 @@ func recordPlace(k *keys.Key) KeyPlace {
 func (p *KeyPlace) untilDeletion(k *keys.Key) {
 	switch {
 	case !k.DeletionDate.IsZero():
-		p.Date, p.Until = &k.DeletionDate, minute(k.DeletionDate)+", when KMS deletes the key"
+		p.Date, p.Until = &k.DeletionDate, terminal.Minute(k.DeletionDate)+", when KMS deletes the key"
 	case k.PendingWindow > 0:
 		p.Until = fmt.Sprintf("%d days after the deletion of its last replica", k.PendingWindow)
 	case k.Managed:

@@ -18,6 +18,7 @@ import (
 	"keyward/internal/api/xks"
 	"keyward/internal/base/arn"
 	"keyward/internal/base/fault"
+	"keyward/internal/base/terminal"
 	"keyward/internal/hsm/hsmnode"
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/services/kms/keys"
@@ -307,7 +308,7 @@ func describeLack(done life.Returned, history keyHistory) string {
 	case k.State == types.KeyStatePendingImport:
 		return "the backup lacks some of its imported key material"
 	case rotated != nil:
-		return "the backup lacks the key material from its rotation on " + minute(*rotated) +
+		return "the backup lacks the key material from its rotation on " + terminal.Minute(*rotated) +
 			", so data that was encrypted after that cannot be decrypted"
 	case history.lacksNeededMaterial(k):
 		return "the backup lacks the key material that recent requests have needed"

@@ -110,7 +110,7 @@ func (h *host) printPlan() {
 		if !h.AsOf.IsZero() {
 			h.row("bucket as of", h.AsOf.UTC().Format(time.DateTime+" UTC"))
 		}
-		h.row("made", report.Made.UTC().Format("2006-01-02 15:04 UTC"))
+		h.row("made", terminal.Minute(report.Made))
 		h.row("KMS keys", fmt.Sprint(report.Keys))
 	}
 	for _, name := range h.settings.config.Changed {

@@ -8,8 +8,6 @@ import (
 	"keyward/internal/base/terminal"
 )
 
-const minuteLayout = "2006-01-02 15:04 UTC"
-
 // restoreResult says what the host has now, what it lacks, and what is left to do.
 func (h *host) restoreResult() (string, error) {
 	p := &h.restore
@@ -24,7 +22,7 @@ func (h *host) restoreResult() (string, error) {
 	}
 
 	lines := []string{fmt.Sprintf("Restored %s (%s, KMS keys: %d).",
-		p.file, p.report.Made.UTC().Format(minuteLayout), p.report.Keys)}
+		p.file, terminal.Minute(p.report.Made), p.report.Keys)}
 	if p.done {
 		lines[0] = "This installation was already restored from " + p.file + ". Its data was kept."
 	}

@@ -3,8 +3,9 @@ package delay
 
 import (
 	"context"
-	"math/rand/v2"
 	"time"
+
+	"github.com/sethvargo/go-retry"
 )
 
 // Sleep waits for d. It returns false if ctx ends first.
@@ -27,24 +28,24 @@ func Wake(c chan<- struct{}) {
 
 // Backoff computes the delays between retries. They start at First and double up to Max. It is not safe for concurrent use.
 type Backoff struct {
-	First, Max time.Duration
-	Jitter     float64 // each delay is longer or shorter by a random part of itself, at most this one
+	First, Max    time.Duration
+	JitterPercent uint64 // each delay is randomly longer or shorter by at most this much
 
-	next time.Duration // 0 before the first delay
+	delays retry.Backoff // nil before the first delay
 }
 
 // Next returns the next delay.
 func (b *Backoff) Next() time.Duration {
-	d := b.next
-	if d == 0 {
-		d = b.First
+	if b.delays == nil {
+		capped := retry.WithCappedDuration(b.Max, retry.NewExponential(b.First))
+		b.delays = retry.WithJitterPercent(b.JitterPercent, capped)
 	}
-	b.next = min(2*d, b.Max)
-	return d + time.Duration(float64(d)*b.Jitter*(2*rand.Float64()-1))
+	d, _ := b.delays.Next() // it never stops
+	return d
 }
 
 // Sleep waits for the next delay. It returns false if ctx ends first.
 func (b *Backoff) Sleep(ctx context.Context) bool { return Sleep(ctx, b.Next()) }
 
 // Reset makes the delays start at First again.
-func (b *Backoff) Reset() { b.next = 0 }
+func (b *Backoff) Reset() { b.delays = nil }

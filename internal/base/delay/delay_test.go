@@ -52,7 +52,7 @@ func TestBackoff(t *testing.T) {
 
 func TestJitter(t *testing.T) {
 	t.Parallel()
-	b := Backoff{First: time.Second, Max: time.Second, Jitter: 0.25}
+	b := Backoff{First: time.Second, Max: time.Second, JitterPercent: 25}
 	var all []time.Duration
 	for range 1000 {
 		all = append(all, b.Next())

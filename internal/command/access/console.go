@@ -14,6 +14,7 @@ import (
 
 	"keyward/internal/api/sigv4"
 	"keyward/internal/base/secret"
+	"keyward/internal/base/terminal"
 	"keyward/internal/command/target"
 )
 
@@ -48,7 +49,7 @@ func (c *ConsoleCommand) Run(ctx context.Context, env target.Env) error {
 	if key.CanExpire && key.Expires.Before(expiry) {
 		expiry = key.Expires.UTC()
 	}
-	end := expiry.Format("2006-01-02 15:04 MST")
+	end := terminal.Minute(expiry)
 	if !onLoopback(address) {
 		_, _ = fmt.Fprintf(env.Stderr, "Open %s and paste this code under \"Sign in with a link\". "+
 			"Do not share it: until %s, it grants the same access as your access key.\n", address, end)

@@ -196,7 +196,7 @@ func (c *LogoutCommand) Run(ctx context.Context, env cli.Env) error {
 	}
 	_, _ = fmt.Fprintf(env.Stderr, "Signed out of the profile %s. "+
 		"Applications that already have its credentials can use them until %s.\n",
-		p.name, s.Credentials.Expiration.UTC().Format("2006-01-02 15:04 MST"))
+		p.name, terminal.Minute(s.Credentials.Expiration))
 	_, _ = fmt.Fprintf(env.Stderr, "The refresh token was deleted locally, but not revoked: %s\n", terminal.Visible(err.Error()))
 	return nil
 }

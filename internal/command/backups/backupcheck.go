@@ -104,7 +104,7 @@ func describeBackup(text *strings.Builder, b *backup.Report) {
 	if b.Release != "" { // builds before 0.3.0 did not store it
 		by = " by " + terminal.Visible(b.Release)
 	}
-	_, _ = fmt.Fprintf(text, "Created %s%s.\n", b.Made.UTC().Format("2006-01-02 15:04 UTC"), by)
+	_, _ = fmt.Fprintf(text, "Created %s%s.\n", terminal.Minute(b.Made), by)
 }
 
 // reportSavedSettings prints the original's settings in the format of --config.

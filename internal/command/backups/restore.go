@@ -130,7 +130,7 @@ func (c *RestoreCommand) report(env target.Env, made backup.Restored) error {
 	}
 	_, err := fmt.Fprintf(env.Stdout,
 		"Restored the backup from %s. Its keys were not verified; use --check to verify them.\n%s\n",
-		made.Made.UTC().Format("2006-01-02 15:04 UTC"), next)
+		terminal.Minute(made.Made), next)
 	if err == nil && made.Incomplete() {
 		return cli.ExitStatus(cli.StatusIncomplete)
 	}

@@ -120,7 +120,7 @@ func (c *RestoreKeys) readBackups(ctx context.Context, env target.Env, report *r
 	case report.searched:
 		_, _ = fmt.Fprintf(env.Stderr, "Backups searched in %s: %s.\n", terminal.Visible(report.place), terminal.Thousands(job.Searched))
 	case !isDirectory: // otherwise the choice was announced
-		_, _ = fmt.Fprintf(env.Stderr, "Using the backup from %s.\n", job.Made.UTC().Format(minuteLayout))
+		_, _ = fmt.Fprintf(env.Stderr, "Using the backup from %s.\n", terminal.Minute(job.Made))
 	}
 	return err
 }

@@ -14,8 +14,6 @@ import (
 	"keyward/internal/services/kms/keys"
 )
 
-const minuteLayout = "2006-01-02 15:04 UTC"
-
 // returnReport prints the plan and the results of `restore-keys --missing`.
 type returnReport struct {
 	out     io.Writer
@@ -77,7 +75,7 @@ func (r *returnReport) printKeyPlan(c *backup.Candidate) {
 		r.printSources(c)
 	}
 	if plan.ValidTo != nil && plan.Changes() {
-		r.say(1, "it stops working on %s, when imported key material expires", plan.ValidTo.UTC().Format(minuteLayout))
+		r.say(1, "it stops working on %s, when imported key material expires", terminal.Minute(*plan.ValidTo))
 	}
 
 	if plan.Added || plan.Locked {
@@ -104,7 +102,7 @@ func (r *returnReport) printKeyPlan(c *backup.Candidate) {
 
 func (r *returnReport) printSources(c *backup.Candidate) {
 	describe := func(s *backup.Source) string {
-		return fmt.Sprintf("%s (%s)", s.Path, s.Made.UTC().Format(minuteLayout))
+		return fmt.Sprintf("%s (%s)", s.Path, terminal.Minute(s.Made))
 	}
 
 	r.say(1, "from %s", describe(c.Source))
@@ -122,22 +120,22 @@ func (r *returnReport) printLaterChanges(c *backup.Candidate) {
 	}
 	if later.PolicyChanged != nil && !r.job.DefaultPolicy {
 		r.say(1, "WARNING: its policy was replaced on %s, and this backup may have the earlier one",
-			later.PolicyChanged.UTC().Format(minuteLayout))
+			terminal.Minute(*later.PolicyChanged))
 	}
 	if later.MaterialDeleted != nil {
 		r.say(1, "WARNING: its imported key material was deleted separately on %s, and returns too",
-			later.MaterialDeleted.UTC().Format(minuteLayout))
+			terminal.Minute(*later.MaterialDeleted))
 	}
 	if r.job.PredatesAuditLog(c) {
 		r.say(1, "WARNING: the audit log begins on %s, so earlier rotations, revocations "+
-			"and expirations could not be checked", r.job.AuditLogSince.UTC().Format(minuteLayout))
+			"and expirations could not be checked", terminal.Minute(r.job.AuditLogSince))
 	}
 }
 
 func (r *returnReport) printRecord(c *backup.Candidate) {
 	k := c.Key
 
-	r.say(1, "%s, origin %s, created %s, %s in the backup", k.Spec, k.Origin, k.Created.UTC().Format(minuteLayout), k.State)
+	r.say(1, "%s, origin %s, created %s, %s in the backup", k.Spec, k.Origin, terminal.Minute(k.Created), k.State)
 	if k.Description != "" {
 		r.say(1, "description: %s", k.Description)
 	}

@@ -301,7 +301,7 @@ func when(e diagnosis.Evidence, read *time.Time) string {
 	if e.At == nil || read == nil || read.Sub(*e.At) < 2*time.Second {
 		return ""
 	}
-	return e.At.UTC().Format("2006-01-02 15:04 UTC")
+	return terminal.Minute(*e.At)
 }
 
 // reached prints what exists already of the repair.
@@ -309,7 +309,7 @@ func (p *printer) reached(facts []diagnosis.Evidence) {
 	title := "\nDone  "
 	for _, e := range facts {
 		p.printf("%s", title)
-		p.hanging("      ", e.At.UTC().Format("2006-01-02 15:04 UTC ")+e.Text)
+		p.hanging("      ", terminal.Minute(*e.At)+" "+e.Text)
 		title = "      "
 	}
 }

@@ -16,8 +16,6 @@ import (
 	"keyward/internal/services/cloudtrail"
 )
 
-const minuteLayout = "2006-01-02 15:04 UTC"
-
 // retention has the current or the planned limits.
 type retention struct {
 	operator.GetTrailRetentionOutput
@@ -41,7 +39,7 @@ func (r retention) losses(current retention) (all []string) {
 		cutoff := r.Time.AddDate(0, 0, -int(r.Days))
 		if r.OldestEvent != nil && r.OldestEvent.Before(cutoff) {
 			all = append(all, fmt.Sprintf("The events from %s to %s leave the database now, permanently.",
-				r.OldestEvent.UTC().Format(minuteLayout), cutoff.UTC().Format(minuteLayout)))
+				terminal.Minute(*r.OldestEvent), terminal.Minute(cutoff)))
 		}
 		all = append(all, elsewhere)
 	}
@@ -126,7 +124,7 @@ func (r retention) print(env target.Env) error {
 func (r retention) describeDays() string {
 	text := fmt.Sprintf("for %d days", r.Days)
 	if r.OldestEvent != nil {
-		text += "; the oldest is from " + r.OldestEvent.UTC().Format(minuteLayout)
+		text += "; the oldest is from " + terminal.Minute(*r.OldestEvent)
 	}
 	return text
 }

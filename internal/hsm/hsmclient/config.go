@@ -118,7 +118,7 @@ var defaultTiming = timing{
 // pauses returns exponential pauses between attempts. Random jitter keeps the clients of a restarted HSM from
 // reconnecting at the same moment.
 func (t *timing) pauses() *delay.Backoff {
-	return &delay.Backoff{First: t.backoff, Max: t.backoffTo, Jitter: 0.25}
+	return &delay.Backoff{First: t.backoff, Max: t.backoffTo, JitterPercent: 25}
 }
 
 // New creates a Cluster. It does not connect.

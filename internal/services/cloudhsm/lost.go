@@ -10,6 +10,7 @@ import (
 
 	"keyward/internal/base/delay"
 	"keyward/internal/base/fault"
+	"keyward/internal/base/terminal"
 	"keyward/internal/hsm/hsmproto"
 )
 
@@ -181,7 +182,7 @@ func (l Loss) Describe() string {
 	if b := l.Backup; b != nil && b.Kind == Directory {
 		text = fmt.Sprintf("%s has %s, made from the directory of a former HSM", l.Cluster.ID, b.ID)
 	} else if b != nil {
-		text = fmt.Sprintf("%s has %s of %s", l.Cluster.ID, b.ID, b.Created.UTC().Format("2006-01-02 15:04 MST"))
+		text = fmt.Sprintf("%s has %s of %s", l.Cluster.ID, b.ID, terminal.Minute(b.Created))
 	}
 	switch {
 	case l.KmsKeys == 0:

@@ -84,6 +84,18 @@ func TestToxOverrides(t *testing.T) {
 			files: map[string]string{"tox.toml": "env_run_base.pass_env = []\n[env]\n'a'.pass_env = []\n"},
 			want:  "env.a.pass_env env_run_base.pass_env",
 		},
+		"inline tables": {
+			files: map[string]string{"tox.toml": "env = { a = { pass_env = ['A'], set_env = { B = '' } } }\n"},
+			want:  "env.a.pass_env",
+		},
+		"a script that looks like a table": {
+			files: map[string]string{"tox.toml": "[env.a]\ndescription = '''\n[b]\n'''\npass_env = []\n"},
+			want:  "env.a.pass_env",
+		},
+		"indented settings": {
+			files: map[string]string{"tox.ini": "[testenv]\n[testenv:a]\n  deps =\n    b\n  pass_env = A\n"},
+			want:  "testenv:a.pass_env",
+		},
 		"other base section": {
 			files: map[string]string{"tox.ini": "[common]\npassenv = A\n[testenv:a]\nbase = common\n"},
 			want:  "common.passenv",

@@ -7,6 +7,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/pelletier/go-toml/v2"
+
+	"keyward/internal/command/login"
 )
 
 // toxFiles are in the order in which tox tries them (tox/config/source/discover.py).
@@ -20,12 +24,10 @@ var toxBases = map[string]string{
 	"env.":          "env_run_base",
 }
 
-// These match INI and TOML alike, including the INI text that pyproject.toml can contain.
-var (
-	toxHeader  = regexp.MustCompile(`^\s*\[([\w.][^\[\]]*)\]\s*([#;].*)?$`)
-	toxSetting = regexp.MustCompile(`^\s*([\w."'-]+\.)?(pass_?env|base)\s*[=:](.*)`)
-	toxQuoting = strings.NewReplacer(`"`, "", "'", "", " ", "")
+// toxKeys are the spellings of the setting. The last one that a section has takes precedence.
+var toxKeys = []string{"passenv", "pass_env"}
 
+var (
 	toxReference   = regexp.MustCompile(`\{\[([^\]]+)\]pass_?env\}`)
 	toxFactors     = regexp.MustCompile(`\{([^{}]*)\}`)
 	toxRange       = regexp.MustCompile(`^(\d{1,3})-(\d{1,3})$`)
@@ -47,7 +49,7 @@ type toxSection struct {
 func findToxConfig(dir string) toxConfig {
 	for {
 		for _, name := range toxFiles {
-			config := parseToxConfig(readText(filepath.Join(dir, name)))
+			config := readToxConfig(filepath.Join(dir, name))
 			if slices.ContainsFunc(slices.Collect(maps.Keys(config)), isToxEnvironment) {
 				return config
 			}
@@ -61,50 +63,82 @@ func findToxConfig(dir string) toxConfig {
 	}
 }
 
-func parseToxConfig(text string) toxConfig {
+// readToxConfig ignores invalid TOML, which tox itself reports.
+func readToxConfig(path string) toxConfig {
 	config := toxConfig{}
-	current := []string{""} // tox.toml can have settings before the first header
+	text := readText(path)
+	if filepath.Ext(path) != ".toml" {
+		config.addINI(text)
+		return config
+	}
 
-	lines := slices.DeleteFunc(strings.Split(text, "\n"), isBlank)
-	for n, line := range lines {
-		if header := toxHeader.FindStringSubmatch(line); header != nil {
-			current = expandFactors(toxQuoting.Replace(header[1]))
-			for _, name := range current {
-				config[name] = toxSection{}
-			}
-		} else if setting := toxSetting.FindStringSubmatch(line); setting != nil {
-			continued := n+1 < len(lines) && indentation(lines[n+1]) > indentation(line)
-			for _, name := range current {
-				name = strings.Trim(name+"."+toxQuoting.Replace(setting[1]), ".") // TOML's dotted keys
-				config[name] = config[name].with(setting[2], setting[3], continued)
+	var root map[string]any
+	if toml.Unmarshal([]byte(text), &root) != nil {
+		return nil
+	}
+
+	prefix := ""
+	if filepath.Base(path) == "pyproject.toml" {
+		prefix = "tool.tox."
+		root = table(table(root["tool"])["tox"])
+		legacy, _ := root["legacy_tox_ini"].(string)
+		config.addINI(legacy)
+	}
+
+	config.addTables(prefix, root)
+	config.addTables(prefix+"env.", table(root["env"]))
+	config.addTables(prefix+"env_base.", table(root["env_base"]))
+	return config
+}
+
+// addINI adds the sections of an INI file. tox and the AWS CLI both use Python's configparser.
+func (c toxConfig) addINI(text string) {
+	for header, settings := range login.ParseSections(text) {
+		section := newToxSection(settings)
+		if list := settings[section.key]; !strings.Contains(list, "\n") {
+			section.onlyLine = list
+		}
+
+		for _, name := range expandFactors(strings.ReplaceAll(header, " ", "")) {
+			if c[name].key == "" { // several headers can stand for the same name
+				c[name] = section
 			}
 		}
 	}
 
 	for _, reference := range toxReference.FindAllStringSubmatch(text, -1) {
-		if section, ok := config[reference[1]]; ok {
+		if section, ok := c[reference[1]]; ok {
 			section.referenced = true
-			config[reference[1]] = section
+			c[reference[1]] = section
 		}
 	}
-	return config
 }
 
-// with returns the section with one more setting.
-func (s toxSection) with(key, firstLine string, continued bool) toxSection {
-	if key == "base" {
-		s.hasBase = true
-		return s
+// addTables adds the TOML tables that are directly in parent.
+func (c toxConfig) addTables(prefix string, parent map[string]any) {
+	for name, value := range parent {
+		if settings, ok := value.(map[string]any); ok {
+			c[prefix+name] = newToxSection(settings)
+		}
 	}
-
-	s.key = key
-	if !continued {
-		s.onlyLine = strings.TrimSpace(firstLine)
-	}
-	return s
 }
 
-func indentation(line string) int { return len(line) - len(strings.TrimLeft(line, " \t")) }
+// table returns nil unless value is a TOML table.
+func table(value any) map[string]any {
+	settings, _ := value.(map[string]any)
+	return settings
+}
+
+func newToxSection[V any](settings map[string]V) toxSection {
+	var section toxSection
+	_, section.hasBase = settings["base"]
+	for _, key := range toxKeys {
+		if _, ok := settings[key]; ok {
+			section.key = key
+		}
+	}
+	return section
+}
 
 // inherits reports whether an environment gets its list from a section that can be overridden.
 func (c toxConfig) inherits(environment string) bool {

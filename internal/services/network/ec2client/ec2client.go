@@ -75,7 +75,7 @@ func (c *Client) Call(ctx context.Context, action string, in Parameters, out any
 // sendWithRetries repeats a throttled request, which EC2 has not executed.
 func (c *Client) sendWithRetries(ctx context.Context, action string, in Parameters, token string) ([]byte, error) {
 	const maxAttempts = 5 // their pauses add up to about three seconds
-	pause := delay.Backoff{First: 200 * time.Millisecond, Max: 2 * time.Second, Jitter: 0.25}
+	pause := delay.Backoff{First: 200 * time.Millisecond, Max: 2 * time.Second, JitterPercent: 25}
 	for attempt := 1; ; attempt++ {
 		text, status, err := c.send(ctx, action, in, token)
 		if err == nil && status != http.StatusOK {
