@@ -2,23 +2,17 @@
 package operatorclient
 
 import (
-	"bytes"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"net/http"
-	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	"github.com/aws/smithy-go"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
+	"keyward/internal/api/signedhttp"
 	"keyward/internal/api/wire/awsjson"
 )
 
@@ -34,16 +28,14 @@ const maxReply = 8 << 20
 // Client calls one installation. It may be used concurrently.
 type Client struct {
 	config aws.Config
-	http   aws.HTTPClient
 }
 
 // New makes a Client from the endpoint, Region, credentials and HTTP client of c. Without credentials, its calls have no signature.
 func New(c aws.Config) *Client {
-	client := c.HTTPClient
-	if client == nil {
-		client = awshttp.NewBuildableClient()
+	if c.HTTPClient == nil {
+		c.HTTPClient = awshttp.NewBuildableClient()
 	}
-	return &Client{c, client}
+	return &Client{c}
 }
 
 // Call performs an operation, such as "ListAccounts", with an input and into an output of package operator. out is nil for
@@ -65,43 +57,19 @@ func (c *Client) Call(ctx context.Context, operation string, in, out any) error 
 	return nil
 }
 
-func (c *Client) send(ctx context.Context, operation string, in any) (text []byte, _ *http.Response, err error) {
+func (c *Client) send(ctx context.Context, operation string, in any) ([]byte, *http.Response, error) {
 	body, err := awsjson.Encode(in)
 	if err != nil {
 		return nil, nil, err
 	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, aws.ToString(c.config.BaseEndpoint), bytes.NewReader(body))
-	if err != nil {
-		return nil, nil, err
-	}
-	request.Header.Set("Content-Type", "application/x-amz-json-1.1")
-	request.Header.Set("X-Amz-Target", Target+"."+operation)
-	request.Header.Set("User-Agent", "keyward")
-	if err := c.sign(request, body); err != nil {
-		return nil, nil, err
-	}
-	response, err := c.http.Do(request)
-	if err != nil {
-		return nil, nil, err
-	}
-	defer func() { err = errors.Join(err, response.Body.Close()) }()
-	text, err = io.ReadAll(io.LimitReader(response.Body, maxReply+1))
-	if err == nil && len(text) > maxReply {
-		err = fmt.Errorf("the response is longer than %d bytes", maxReply)
-	}
-	return text, response, err
-}
-
-func (c *Client) sign(request *http.Request, body []byte) error {
-	if c.config.Credentials == nil {
-		return nil
-	}
-	credentials, err := c.config.Credentials.Retrieve(request.Context())
-	if err != nil {
-		return err
-	}
-	hash := sha256.Sum256(body)
-	return v4.NewSigner().SignHTTP(request.Context(), credentials, request, hex.EncodeToString(hash[:]), SigningName, c.config.Region, time.Now())
+	return signedhttp.Send(ctx, c.config, signedhttp.Request{
+		URL:         aws.ToString(c.config.BaseEndpoint),
+		SigningName: SigningName,
+		ContentType: "application/x-amz-json-1.1",
+		Target:      Target + "." + operation,
+		Body:        body,
+		MaxResponse: maxReply,
+	})
 }
 
 // responseError gives access to the response of a failed call, like the errors of SDK clients.

@@ -1,20 +1,18 @@
 package demo
 
 import (
-	"bytes"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"strings"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
+	"github.com/aws/aws-sdk-go-v2/credentials"
+
+	"keyward/internal/api/signedhttp"
 )
 
 // members are the members of a request, all of them strings.
@@ -57,23 +55,22 @@ func (s *stage) send(ctx context.Context, target string, in members) (answer, er
 	if err != nil {
 		return nil, err
 	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, s.Endpoint+"/", bytes.NewReader(body))
+
+	secretKey := string(s.SecretKey.Expose())
+	config := aws.Config{
+		Region:      s.Region,
+		Credentials: credentials.NewStaticCredentialsProvider(s.AccessKeyID, secretKey, ""),
+		HTTPClient:  &http.Client{Timeout: time.Minute},
+	}
+	text, response, err := signedhttp.Send(ctx, config, signedhttp.Request{
+		URL:         s.Endpoint + "/",
+		SigningName: "kms",
+		ContentType: "application/x-amz-json-1.1",
+		Target:      target,
+		Body:        body,
+		MaxResponse: 1 << 20,
+	})
 	if err != nil {
-		return nil, err
-	}
-	request.Header.Set("Content-Type", "application/x-amz-json-1.1")
-	request.Header.Set("X-Amz-Target", target)
-	hash := sha256.Sum256(body)
-	credentials := aws.Credentials{AccessKeyID: s.AccessKeyID, SecretAccessKey: string(s.SecretKey.Expose())}
-	if err := v4.NewSigner().SignHTTP(ctx, credentials, request, hex.EncodeToString(hash[:]), "kms", s.Region, time.Now()); err != nil {
-		return nil, err
-	}
-	response, err := (&http.Client{Timeout: time.Minute}).Do(request)
-	if err != nil {
-		return nil, err
-	}
-	text, err := io.ReadAll(response.Body)
-	if err := errors.Join(err, response.Body.Close()); err != nil {
 		return nil, err
 	}
 	if response.StatusCode != http.StatusOK {

@@ -4,12 +4,8 @@ package ec2client
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/xml"
-	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"strings"
@@ -17,11 +13,11 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/aws/retry"
-	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/smithy-go"
 
+	"keyward/internal/api/signedhttp"
 	"keyward/internal/base/delay"
 )
 
@@ -34,16 +30,14 @@ const maxReply = 64 << 20
 // Client calls the EC2 API of one Region. It is safe for concurrent use.
 type Client struct {
 	config aws.Config
-	http   aws.HTTPClient
 }
 
 // New returns a client with the endpoint, Region, credentials and HTTP client of c. Without an endpoint, it calls AWS.
 func New(c aws.Config) *Client {
-	client := c.HTTPClient
-	if client == nil {
-		client = awshttp.NewBuildableClient()
+	if c.HTTPClient == nil {
+		c.HTTPClient = awshttp.NewBuildableClient()
 	}
-	return &Client{c, client}
+	return &Client{c}
 }
 
 // Parameters are the parameters of a request in EC2's flat form, such as "Filter.1.Value.1".
@@ -77,9 +71,9 @@ func (c *Client) sendWithRetries(ctx context.Context, action string, in Paramete
 	const maxAttempts = 5 // their pauses add up to about three seconds
 	pause := delay.Backoff{First: 200 * time.Millisecond, Max: 2 * time.Second, JitterPercent: 25}
 	for attempt := 1; ; attempt++ {
-		text, status, err := c.send(ctx, action, in, token)
-		if err == nil && status != http.StatusOK {
-			err = refusal(status, text)
+		text, response, err := c.send(ctx, action, in, token)
+		if err == nil && response.StatusCode != http.StatusOK {
+			err = refusal(response.StatusCode, text)
 		}
 		throttled := retry.IsErrorThrottles(retry.DefaultThrottles).IsErrorThrottle(err).Bool()
 		if !throttled || attempt == maxAttempts || !pause.Sleep(ctx) {
@@ -88,7 +82,7 @@ func (c *Client) sendWithRetries(ctx context.Context, action string, in Paramete
 	}
 }
 
-func (c *Client) send(ctx context.Context, action string, in Parameters, token string) (text []byte, status int, err error) {
+func (c *Client) send(ctx context.Context, action string, in Parameters, token string) ([]byte, *http.Response, error) {
 	form := url.Values{"Action": {action}, "Version": {version}}
 	for name, value := range in {
 		form.Set(name, value)
@@ -96,30 +90,17 @@ func (c *Client) send(ctx context.Context, action string, in Parameters, token s
 	if token != "" {
 		form.Set("NextToken", token)
 	}
-	body := form.Encode()
 	endpoint, err := c.endpoint(ctx)
 	if err != nil {
-		return nil, 0, err
+		return nil, nil, err
 	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, endpoint, strings.NewReader(body))
-	if err != nil {
-		return nil, 0, err
-	}
-	request.Header.Set("Content-Type", "application/x-www-form-urlencoded; charset=utf-8")
-	request.Header.Set("User-Agent", "keyward")
-	if err := c.sign(ctx, request, body); err != nil {
-		return nil, 0, err
-	}
-	response, err := c.http.Do(request)
-	if err != nil {
-		return nil, 0, err
-	}
-	defer func() { err = errors.Join(err, response.Body.Close()) }()
-	text, err = io.ReadAll(io.LimitReader(response.Body, maxReply+1))
-	if err == nil && len(text) > maxReply {
-		err = fmt.Errorf("the response is longer than %d bytes", maxReply)
-	}
-	return text, response.StatusCode, err
+	return signedhttp.Send(ctx, c.config, signedhttp.Request{
+		URL:         endpoint,
+		SigningName: "ec2",
+		ContentType: "application/x-www-form-urlencoded; charset=utf-8",
+		Body:        []byte(form.Encode()),
+		MaxResponse: maxReply,
+	})
 }
 
 // endpoint returns EC2's URL. The domain depends on the Region's partition, and is the same as for KMS.
@@ -129,15 +110,6 @@ func (c *Client) endpoint(ctx context.Context) (string, error) {
 	}
 	ofKMS, err := kms.NewDefaultEndpointResolverV2().ResolveEndpoint(ctx, kms.EndpointParameters{Region: &c.config.Region})
 	return "https://ec2" + strings.TrimPrefix(ofKMS.URI.Host, "kms") + "/", err
-}
-
-func (c *Client) sign(ctx context.Context, request *http.Request, body string) error {
-	credentials, err := c.config.Credentials.Retrieve(ctx)
-	if err != nil {
-		return fmt.Errorf("retrieving AWS credentials: %w", err)
-	}
-	hash := sha256.Sum256([]byte(body))
-	return v4.NewSigner().SignHTTP(ctx, credentials, request, hex.EncodeToString(hash[:]), "ec2", c.config.Region, time.Now())
 }
 
 // refusal returns the error in a response.
