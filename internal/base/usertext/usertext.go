@@ -15,6 +15,9 @@ import (
 )
 
 // Decode returns a file's text in UTF-8, without a byte order mark. Windows also saves texts as UTF-16.
+//
+// Keys are derived from the result (see Secret), so it must not change even for malformed text,
+// which golang.org/x/text decodes differently.
 func Decode(data []byte) ([]byte, error) {
 	switch {
 	case bytes.HasPrefix(data, []byte("\xef\xbb\xbf")):

@@ -38,6 +38,11 @@ func TestSecret(t *testing.T) {
 		{string(utf16File("großes Pferd 🐎", binary.BigEndian)), "großes Pferd 🐎"},
 		{" “correct\u00a0horse” \n\n", " “correct\u00a0horse” \n"}, // all of this may be meant
 		{"\xff\x00\x01raw", "\xff\x00\x01raw"},
+
+		// Random passphrases can begin with a byte order mark, and seals depend on these results.
+		{"\xef\xbb\xbfgro\xdf\n", "\xef\xbb\xbfgro\xdf\n"},
+		{"\xff\xfea\x00b", "\xff\xfea\x00b"},
+		{"\xff\xfe\x00\xdc\x00\xdc", "\ufffd\ufffd"},
 	} {
 		if got := string(Secret([]byte(c.saved))); got != c.want {
 			t.Errorf("Secret(%q) = %q, want %q", c.saved, got, c.want)
