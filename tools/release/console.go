@@ -11,7 +11,9 @@ import (
 )
 
 // `make console-vendor` bundles the imports of consoleEntries with the versions of consoleLock, and writes consoleLicenses.
-var consoleEntries = []string{"e2e/console/vendor.js", "e2e/console/codemirror.js"}
+var consoleEntries = []string{
+	"e2e/console/vendor.js", "e2e/console/codemirror.js", "e2e/console/diff.js", "e2e/console/fflate.js",
+}
 
 const (
 	consoleLock     = "e2e/console/package-lock.json"

@@ -15,10 +15,10 @@ import { Wizard } from '../../kit/wizard.js'
 import { useRead } from '../../live.js'
 import { notify } from '../../notices.js'
 import { Problem } from '../../problem.js'
+import { zipSync } from '../../vendor/fflate.js'
 import { html, useState } from '../../vendor/preact.js'
 import { KeyNames } from './keynames.js'
 import { files, generation, wrapping, wrappingAlgorithms } from './wrapping.js'
-import { zip } from './zip.js'
 
 /** @typedef {AWS.Output<'kms', 'GetParametersForImport'>} Parameters */
 /** @typedef {{ name: string, bytes: Uint8Array } | null} Chosen */
@@ -126,5 +126,5 @@ Wrapping algorithm:    ${algorithm}
 
 ${wrapping(algorithm)}
 `
-  return zip([{ name: files.publicKey, contents: PublicKey }, { name: files.token, contents: ImportToken }, { name: 'README.txt', contents: new TextEncoder().encode(readme) }])
+  return zipSync({ [files.publicKey]: PublicKey, [files.token]: ImportToken, 'README.txt': new TextEncoder().encode(readme) })
 }

@@ -1,0 +1,2 @@
+// `make console-vendor` bundles this module to internal/console/web/vendor/fflate.js.
+export { zipSync } from 'fflate'
