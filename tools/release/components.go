@@ -150,9 +150,9 @@ func (c *component) importedBy(importer *component) {
 
 var (
 	// licenseFile matches the name of the file with a module's own license.
-	licenseFile = regexp.MustCompile(`^(LICEN[CS]E|COPYING)(\.txt|\.md)?$`)
+	licenseFile = regexp.MustCompile(`^(LICEN[CS]E|License|COPYING)(\.txt|\.md)?$`)
 	// noticeFile also matches the files with notices, and with the licenses of code that a module has copied.
-	noticeFile = regexp.MustCompile(`^(LICEN[CS]E|COPYING|NOTICE|PATENTS)`)
+	noticeFile = regexp.MustCompile(`^(LICEN[CS]E|License|COPYING|NOTICE|PATENTS)`)
 )
 
 // readLicenses reads the license files of the module in root, and those between root and the directories of its packages. It returns an
