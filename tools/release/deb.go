@@ -3,41 +3,91 @@ package main
 import (
 	"bytes"
 	"compress/gzip"
-	"crypto/md5"
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"path"
+	"path/filepath"
+	"strconv"
 	"strings"
 	"time"
+
+	"github.com/goreleaser/nfpm/v2"
+	"github.com/goreleaser/nfpm/v2/deb"
+	"github.com/goreleaser/nfpm/v2/files"
 )
 
-// debianPackage makes the package for Debian and Ubuntu. A package is an ar archive of a version, control files and content
-// (deb(5)).
-func (r *release) debianPackage(b binary) (artefact, error) {
-	name := fmt.Sprintf("keyward_%s_%s.deb", r.version, b.arch) // Debian and Go have the same names for amd64 and arm64
+const debianDescription = `key management service that is compatible with AWS KMS
+Programs that use AWS KMS, such as the AWS CLI, the SDKs, Terraform and SOPS,
+work with keyward once their endpoint is changed. Keys can be in custom key
+stores, which are clusters of HSMs. These HSMs are software: processes that
+behave like hardware security modules.`
+
+// debianPackage makes the package for Debian and Ubuntu.
+func (r *release) debianPackage(b binary) (_ artefact, err error) {
 	content, err := r.debianContent(b)
 	if err != nil {
-		return artefact{name: name}, err
+		return artefact{}, err
 	}
-	data, err := r.tarGz(content)
+
+	// nfpm reads only from disk.
+	dir, err := os.MkdirTemp("", "keyward-deb")
 	if err != nil {
-		return artefact{name: name}, err
+		return artefact{}, err
 	}
-	control, err := r.tarGz([]file{
-		{name: "control", mode: 0o644, data: r.debianControl(b, content)},
-		{name: "conffiles", mode: 0o644, data: conffiles(content)},
-		{name: "md5sums", mode: 0o644, data: checksums(content)},
-		{name: "postinst", mode: 0o755, data: embedded("postinst")},
-		{name: "prerm", mode: 0o755, data: embedded("prerm")},
-		{name: "postrm", mode: 0o755, data: embedded("postrm")},
-	})
-	if err != nil {
-		return artefact{name: name}, err
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	if err := os.CopyFS(dir, embeddedFiles); err != nil {
+		return artefact{}, err
 	}
-	return artefact{name, r.ar([]file{
-		{name: "debian-binary", data: []byte("2.0\n")},
-		{name: "control.tar.gz", data: control},
-		{name: "data.tar.gz", data: data},
-	})}, nil
+
+	info := r.debianInfo(b, filepath.Join(dir, "files"))
+	for n, f := range content {
+		entry := &files.Content{
+			Source:      filepath.Join(dir, strconv.Itoa(n)),
+			Destination: "/" + f.name,
+			FileInfo:    &files.ContentFileInfo{Mode: fs.FileMode(f.mode), MTime: r.made},
+		}
+		if err := os.WriteFile(entry.Source, f.data, 0o600); err != nil {
+			return artefact{}, err
+		}
+
+		if f.link != "" {
+			entry.Type, entry.Source = files.TypeSymlink, f.link
+		} else if strings.HasPrefix(f.name, "etc/") {
+			entry.Type = files.TypeConfig // dpkg preserves local changes
+		}
+		info.Contents = append(info.Contents, entry)
+	}
+
+	var out bytes.Buffer
+	err = deb.Default.Package(info, &out)
+	return artefact{fmt.Sprintf("keyward_%s_%s.deb", r.version, b.arch), out.Bytes()}, err
+}
+
+// debianInfo describes the package without its content. scripts is a directory.
+func (r *release) debianInfo(b binary, scripts string) *nfpm.Info {
+	return &nfpm.Info{
+		Name:            "keyward",
+		Version:         r.debianVersion(),
+		Platform:        b.os,
+		Arch:            b.arch,
+		Maintainer:      r.author,
+		Section:         "admin",
+		Description:     debianDescription,
+		MTime:           r.made,
+		DisableGlobbing: true,
+		Overridables: nfpm.Overridables{
+			Depends:    []string{"adduser", "logrotate"},
+			Recommends: []string{"ca-certificates", fmt.Sprintf("libc6 (>= 2.%d)", glibcMinor)},
+			Suggests:   []string{"awscli"},
+			Scripts: nfpm.Scripts{
+				PostInstall: filepath.Join(scripts, "postinst"),
+				PreRemove:   filepath.Join(scripts, "prerm"),
+				PostRemove:  filepath.Join(scripts, "postrm"),
+			},
+		},
+	}
 }
 
 func (r *release) debianContent(b binary) ([]file, error) {
@@ -94,66 +144,8 @@ func (r *release) debianContent(b binary) ([]file, error) {
 	return content, nil
 }
 
-func (r *release) debianControl(b binary, content []file) []byte {
-	size := 0
-	for _, f := range content {
-		size += len(f.data)
-	}
-	return fmt.Appendf(nil, `Package: keyward
-Version: %s
-Architecture: %s
-Maintainer: %s
-Installed-Size: %d
-Depends: adduser, logrotate
-Recommends: ca-certificates, libc6 (>= 2.%d)
-Suggests: awscli
-Section: admin
-Priority: optional
-Description: key management service that is compatible with AWS KMS
- Programs that use AWS KMS, such as the AWS CLI, the SDKs, Terraform and SOPS,
- work with keyward once their endpoint is changed. Keys can be in custom key
- stores, which are clusters of HSMs. These HSMs are software: processes that
- behave like hardware security modules.
-`, r.debianVersion(), b.arch, r.author, size/1024, glibcMinor)
-}
-
 // debianChanges returns the changelog in Debian's format. It points to CHANGELOG.md, which is in the package too.
 func (r *release) debianChanges() []byte {
 	return fmt.Appendf(nil, "keyward (%s) unstable; urgency=medium\n\n  * CHANGELOG.md lists the changes.\n\n -- %s  %s\n",
 		r.debianVersion(), r.author, r.made.Format(time.RFC1123Z))
-}
-
-// conffiles lists the files in /etc, whose local changes dpkg must preserve.
-func conffiles(content []file) []byte {
-	var list bytes.Buffer
-	for _, f := range content {
-		if strings.HasPrefix(f.name, "etc/") {
-			fmt.Fprintf(&list, "/%s\n", f.name)
-		}
-	}
-	return list.Bytes()
-}
-
-func checksums(content []file) []byte {
-	var sums bytes.Buffer
-	for _, f := range content {
-		if !strings.HasPrefix(f.name, "etc/") && f.link == "" { // dpkg has its own checksums of configuration files
-			fmt.Fprintf(&sums, "%x  %s\n", md5.Sum(f.data), f.name)
-		}
-	}
-	return sums.Bytes()
-}
-
-// ar packs files as ar(5) describes.
-func (r *release) ar(files []file) []byte {
-	var out bytes.Buffer
-	out.WriteString("!<arch>\n")
-	for _, f := range files {
-		fmt.Fprintf(&out, "%-16s%-12d%-6d%-6d%-8o%-10d`\n", f.name, r.made.Unix(), 0, 0, 0o100644, len(f.data))
-		out.Write(f.data)
-		if len(f.data)%2 == 1 {
-			out.WriteByte('\n')
-		}
-	}
-	return out.Bytes()
 }

@@ -2,14 +2,21 @@ package main
 
 import (
 	"bytes"
-	"compress/gzip"
 	"encoding/json"
 	"encoding/pem"
+	"errors"
 	"fmt"
+	"io"
+	"io/fs"
+	"os"
 	"time"
 
-	"github.com/opencontainers/go-digest"
-	"github.com/opencontainers/image-spec/specs-go"
+	v1 "github.com/google/go-containerregistry/pkg/v1"
+	"github.com/google/go-containerregistry/pkg/v1/empty"
+	"github.com/google/go-containerregistry/pkg/v1/layout"
+	"github.com/google/go-containerregistry/pkg/v1/mutate"
+	"github.com/google/go-containerregistry/pkg/v1/tarball"
+	"github.com/google/go-containerregistry/pkg/v1/types"
 	oci "github.com/opencontainers/image-spec/specs-go/v1"
 	"golang.org/x/crypto/x509roots/fallback/bundle"
 )
@@ -19,43 +26,36 @@ const user = 65532
 
 // image is a container image for one system.
 type image struct {
-	descriptor              oci.Descriptor // of the manifest
-	manifest, config, layer []byte
+	v1.Image
+	platform v1.Platform
 }
 
 // image makes a container image with one layer.
 func (r *release) image(b binary) (image, error) {
-	files, err := r.tar(r.imageFiles(b))
+	packed, err := r.tarGz(r.imageFiles(b))
 	if err != nil {
 		return image{}, err
 	}
-	layer, err := compress(files, gzip.DefaultCompression)
+	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(packed)), nil }
+	layer, err := tarball.LayerFromOpener(open, tarball.WithMediaType(types.OCILayer))
 	if err != nil {
 		return image{}, err
 	}
-	platform := oci.Platform{OS: b.os, Architecture: b.arch}
-	config, err := json.Marshal(oci.Image{
-		Created:  &r.made,
-		Platform: platform,
-		Config:   r.containerConfig(),
-		RootFS:   oci.RootFS{Type: "layers", DiffIDs: []digest.Digest{digest.FromBytes(files)}},
+
+	base := mutate.ConfigMediaType(mutate.MediaType(empty.Image, types.OCIManifestSchema1), types.OCIConfigJSON)
+	base, err = mutate.ConfigFile(base, &v1.ConfigFile{
+		Created: v1.Time{Time: r.made}, OS: b.os, Architecture: b.arch, Config: r.containerConfig(),
+		RootFS: v1.RootFS{Type: "layers"},
 	})
 	if err != nil {
 		return image{}, err
 	}
-	manifest, err := json.Marshal(oci.Manifest{
-		Versioned:   specs.Versioned{SchemaVersion: 2},
-		MediaType:   oci.MediaTypeImageManifest,
-		Config:      describeBlob(oci.MediaTypeImageConfig, config),
-		Layers:      []oci.Descriptor{describeBlob(oci.MediaTypeImageLayerGzip, layer)},
-		Annotations: r.labels(), // registries show these, and engines the configuration's labels
-	})
-	if err != nil {
-		return image{}, err
-	}
-	descriptor := describeBlob(oci.MediaTypeImageManifest, manifest)
-	descriptor.Platform = &platform
-	return image{descriptor, manifest, config, layer}, nil
+
+	// Registries show the annotations, and engines the configuration's labels.
+	annotated := mutate.Annotations(base, r.labels()).(v1.Image)
+	history := v1.History{Created: v1.Time{Time: r.made}}
+	complete, err := mutate.Append(annotated, mutate.Addendum{Layer: layer, History: history})
+	return image{complete, v1.Platform{OS: b.os, Architecture: b.arch}}, err
 }
 
 // imageFiles returns all that keyward needs. The certificate authorities are for identity providers, /tmp is for `keyward demo`, and
@@ -75,8 +75,8 @@ func (r *release) imageFiles(b binary) []file {
 }
 
 // containerConfig says how to start a container. A loopback address would be useless there, and all others need TLS.
-func (r *release) containerConfig() oci.ImageConfig {
-	return oci.ImageConfig{
+func (r *release) containerConfig() v1.Config {
+	return v1.Config{
 		User:         fmt.Sprintf("%[1]d:%[1]d", user),
 		ExposedPorts: map[string]struct{}{"4766/tcp": {}},
 		Volumes:      map[string]struct{}{"/keyward-data": {}},
@@ -111,47 +111,46 @@ func authorities() []byte {
 	return all.Bytes()
 }
 
-func describeBlob(mediaType string, data []byte) oci.Descriptor {
-	return oci.Descriptor{MediaType: mediaType, Digest: digest.FromBytes(data), Size: int64(len(data))}
-}
-
 // layout packs images for different systems under one name, as a tar file in the format of OCI's "Image Layout Specification".
-func (r *release) layout(name string, images ...image) (artefact, error) {
-	var blobs []file
-	add := func(data []byte) string {
-		path := "blobs/sha256/" + digest.FromBytes(data).Encoded()
-		blobs = append(blobs, file{name: path, mode: 0o644, data: data})
-		return path
-	}
-	var descriptors []oci.Descriptor
-	var forDocker []dockerImage
+func (r *release) layout(name string, images ...image) (_ artefact, err error) {
+	var all []mutate.IndexAddendum
 	for _, i := range images {
-		add(i.manifest)
-		forDocker = append(forDocker, dockerImage{Config: add(i.config), Layers: []string{add(i.layer)}, RepoTags: []string{r.tag()}})
-		descriptors = append(descriptors, i.descriptor)
+		all = append(all, mutate.IndexAddendum{Add: i.Image, Descriptor: v1.Descriptor{Platform: &i.platform}})
 	}
-	top := descriptors[0]
+	top := all[0]
 	if len(images) > 1 {
-		index, err := json.Marshal(indexOf(descriptors...))
-		if err != nil {
-			return artefact{}, err
-		}
-		add(index)
-		top = describeBlob(oci.MediaTypeImageIndex, index)
+		top = mutate.IndexAddendum{Add: mutate.AppendManifests(empty.Index, all...)}
 	}
 	top.Annotations = map[string]string{
 		oci.AnnotationRefName:      r.number,
 		"io.containerd.image.name": "docker.io/library/" + r.tag(), // the full form of Docker's short names
 	}
-	index, err := json.Marshal(indexOf(top))
+
+	// The library writes layouts only to disk.
+	dir, err := os.MkdirTemp("", "keyward-image")
 	if err != nil {
 		return artefact{}, err
 	}
-	contents := append(blobs,
-		file{name: oci.ImageLayoutFile, mode: 0o644, data: []byte(`{"imageLayoutVersion":"1.0.0"}`)},
-		file{name: oci.ImageIndexFile, mode: 0o644, data: index})
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	if _, err := layout.Write(dir, mutate.AppendManifests(empty.Index, top)); err != nil {
+		return artefact{}, err
+	}
+
+	var contents []file
+	err = fs.WalkDir(os.DirFS(dir), ".", func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		data, err := fs.ReadFile(os.DirFS(dir), path)
+		contents = append(contents, file{name: path, mode: 0o644, data: data})
+		return err
+	})
+	if err != nil {
+		return artefact{}, err
+	}
+
 	if len(images) == 1 {
-		manifest, err := json.Marshal(forDocker)
+		manifest, err := r.dockerManifest(images[0])
 		if err != nil {
 			return artefact{}, err
 		}
@@ -161,17 +160,19 @@ func (r *release) layout(name string, images ...image) (artefact, error) {
 	return artefact{name, data}, err
 }
 
-// dockerImage is an entry of manifest.json, which Docker's own image store reads instead of index.json. The file cannot say
+// dockerManifest returns manifest.json, which Docker's own image store reads instead of index.json. The file cannot say
 // which image is for which system, so only layouts with a single image have it.
-type dockerImage struct {
-	Config   string
-	RepoTags []string
-	Layers   []string
+func (r *release) dockerManifest(i image) ([]byte, error) {
+	manifest, err := i.Manifest()
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(tarball.Manifest{{
+		Config:   "blobs/sha256/" + manifest.Config.Digest.Hex,
+		RepoTags: []string{r.tag()},
+		Layers:   []string{"blobs/sha256/" + manifest.Layers[0].Digest.Hex},
+	}})
 }
 
 // tag is the image's name. It has the release's number also between releases, because the manual's commands name it.
 func (r *release) tag() string { return "keyward:" + r.number }
-
-func indexOf(descriptors ...oci.Descriptor) oci.Index {
-	return oci.Index{Versioned: specs.Versioned{SchemaVersion: 2}, MediaType: oci.MediaTypeImageIndex, Manifests: descriptors}
-}
