@@ -4,11 +4,9 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"go/version"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -55,18 +53,9 @@ func BinaryOfCommit(t testing.TB, commit string) string {
 			return fmt.Errorf("reading the commit %s, which a shallow clone lacks (git fetch --unshallow): %w\n%s", commit, err, out)
 		}
 
-		return compile(source, "./cmd/keyward", path, slices.Concat(static, releasedGo()), "-trimpath", "-tags", tag)
+		return compile(source, "./cmd/keyward", path, static, "-trimpath", "-tags", tag)
 	}))
 	return path
-}
-
-// releasedGo returns the variables that build an earlier release as it was published. With Go 1.27,
-// versions up to 0.10.0 would compress their log files differently.
-func releasedGo() []string {
-	if version.Lang(runtime.Version()) == "go1.26" {
-		return nil
-	}
-	return []string{"GOTOOLCHAIN=go1.26.8"}
 }
 
 // BinaryForContainer is Binary without the preloaded AWS CLI, which would run commands outside

@@ -35,15 +35,14 @@ func LastReleaseDir(t testing.TB) string {
 			return fmt.Errorf("checking out %s: %w\n%s", LastRelease, err, out)
 		}
 
-		return BuildRelease(clone.Dir, dir, releasedGo()...)
+		return BuildRelease(clone.Dir, dir)
 	})
 }
 
 // BuildRelease builds the release of the repository in source, for this platform, and writes it to dir.
-func BuildRelease(source, dir string, env ...string) error {
+func BuildRelease(source, dir string) error {
 	tool := exec.Command("go", "-C", filepath.Join(source, "tools"), "run", "./release",
 		"-source", source, "-out", dir, "-targets", runtime.GOOS+"/"+runtime.GOARCH)
-	tool.Env = append(os.Environ(), env...)
 	if out, err := tool.CombinedOutput(); err != nil {
 		return fmt.Errorf("building the release: %w\n%s", err, out)
 	}
