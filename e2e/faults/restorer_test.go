@@ -23,7 +23,7 @@ const (
 )
 
 // restorer is a crypto user who deletes a key and has it restored from a cluster backup, whenever
-// the schedule says so. The HSMs then empty their logs, and catch up from snapshots.
+// the schedule says so. The HSMs then purge their logs, and catch up from snapshots.
 type restorer struct {
 	run    *run
 	login  login
@@ -68,7 +68,7 @@ func (a *restorer) request(data []byte) hsmproto.CryptRequest {
 // act does nothing, because restores are faults.
 func (a *restorer) act(context.Context) {}
 
-// deleteAndRestore may fail at either step, because other faults may still have effects.
+// deleteAndRestore may fail at each step, because other faults may still have effects.
 func (a *restorer) deleteAndRestore(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, kmsTime)
 	defer cancel()
@@ -96,9 +96,13 @@ func (a *restorer) deleteAndRestore(ctx context.Context) {
 	default:
 		a.call(there, done)
 	}
+
+	var purged operator.PurgeDeletedKeysOutput
+	err = a.operator().Call(ctx, "PurgeDeletedKeys", &operator.PurgeDeletedKeysInput{}, &purged)
+	a.run.judge(faultSubject, "purge the logs", err)
 }
 
-// restoreWhileIdle stops the load until resume is called, so that the HSMs' logs stay empty. With
+// restoreWhileIdle stops the load until resume is called, so that the HSMs' logs stay short. With
 // three HSMs, the leader then keeps its majority if a follower misses the first new entry.
 func (a *restorer) restoreWhileIdle(ctx context.Context) (resume func()) {
 	r := a.run

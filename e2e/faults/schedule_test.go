@@ -39,7 +39,7 @@ const (
 	quiet    moment = iota // the cluster does not change
 	changing               // HSMs join or leave the cluster
 	joined                 // an HSM has just become ACTIVE
-	restored               // a key was just restored, so the HSMs empty their logs
+	restored               // a key was just restored, and the HSMs have purged their logs
 	moments                // the number of moments
 )
 
@@ -120,7 +120,7 @@ func (s *schedule) round() round {
 			now, next.active, next.delay = joined, true, s.between(time.Millisecond, 250*time.Millisecond)
 		}
 		if now == restored && s.random.IntN(3) > 0 {
-			next.idle, next.delay = true, snapshotTime
+			next.idle = true
 		}
 		switch next.kind = s.kind(now); next.kind {
 		case hang:
@@ -148,11 +148,10 @@ func (s *schedule) round() round {
 var continues = [moments]int{quiet: 4, changing: 8, restored: 10}
 
 const (
-	maxSteps     = 5                       // maximum number of faults in a round
-	snapshotTime = 1500 * time.Millisecond // time until the HSMs have emptied their logs after a restore
-	requestTime  = 2 * time.Second         // time until a leader repeats a request
-	fenceTime    = 3 * time.Second         // time until a cluster excludes an HSM that hangs
-	joinTime     = time.Second             // minimum time that a new HSM needs to become ACTIVE
+	maxSteps    = 5               // maximum number of faults in a round
+	requestTime = 2 * time.Second // time until a leader repeats a request
+	fenceTime   = 3 * time.Second // time until a cluster excludes an HSM that hangs
+	joinTime    = time.Second     // minimum time that a new HSM needs to become ACTIVE
 )
 
 // activates reports whether an HSM should become ACTIVE after the step.

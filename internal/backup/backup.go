@@ -350,11 +350,6 @@ func (w *writer) begin(ctx context.Context) error {
 		if err := w.Call(ctx, "BeginBackup", &operator.BeginBackupInput{Close: &w.Close}, &begun); err != nil {
 			return err
 		}
-		if !aws.ToBool(begun.HsmsClosed) {
-			w.Warnings = append(w.Warnings, errors.New("HSMs running an earlier release still accept new users and "+
-				"keys, which would be missing from this backup: before a move, "+
-				"stop the applications that use HSMs directly or upgrade all hosts, and repeat this command"))
-		}
 		for _, place := range begun.Journals {
 			w.Warnings = append(w.Warnings, fmt.Errorf("a node has exited and may have left audit events in %q, "+
 				"which would be missing from this backup: pass that directory to a node of the new installation as "+

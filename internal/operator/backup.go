@@ -37,15 +37,11 @@ func (s *InstallationService) beginBackup(ctx context.Context, c *operation.Call
 		if err := s.Closing.Close(ctx, c.Event); err != nil {
 			return nil, err
 		}
-		ignored, err := s.Clusters.FollowClosing(ctx) // repeated for its result
+		journals, err := s.Closing.AbandonedJournals(ctx)
 		if err != nil {
 			return nil, err
 		}
-		out.HsmsClosed = aws.Bool(!ignored)
-		out.Journals, err = s.Closing.AbandonedJournals(ctx)
-		if err != nil {
-			return nil, err
-		}
+		out.Journals, out.HsmsClosed = journals, new(true)
 	}
 	err := s.Trail.CatchUp(ctx)
 	if err == nil || aws.ToBool(in.Close) || ctx.Err() != nil {

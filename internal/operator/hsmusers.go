@@ -128,7 +128,7 @@ func (s *HSMService) usersOf(ctx context.Context, cluster *cloudhsm.Cluster) (ou
 		return nil, err
 	}
 	keys, err := client.KeyApprovers(ctx)
-	if err != nil && !hsmproto.IsUnknownOp(err) {
+	if err != nil {
 		return nil, err
 	}
 	out = &ListHsmUsersOutput{

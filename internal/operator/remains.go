@@ -36,8 +36,6 @@ func (s *keySearch) inHsmFiles(ctx context.Context, dir cloudhsm.HsmDirectory, h
 	remains, err := s.HSMs.Remains(ctx, dir.HsmID, false)
 	p := KeyPlace{Kind: PlaceHsmLog, ID: dir.HsmID, Name: "the log and snapshots of HSM " + dir.HsmID, Finding: MayHave}
 	switch {
-	case errors.Is(err, errors.ErrUnsupported):
-		p.Finding, p.Detail, p.Until = NotSearched, "the HSM runs an earlier release, which retains deleted keys in these files", "you upgrade its host"
 	case err != nil:
 		p.Finding, p.Detail = NotSearched, err.Error()
 	case remains.Pending && remains.Failure != "":

@@ -95,9 +95,6 @@ func (s *HSMService) restoreKeys(ctx context.Context, c *operation.Call, in *Res
 		var restored []string
 		err := s.Clusters.InsertKeys(ctx, cluster, client, batch, func(k *cloudhsm.LostKey) { restored = append(restored, cmp.Or(k.KmsKey, k.Label)) })
 		c.Event.Additional.Add("restoredKeys", restored)
-		if hsmproto.IsUnknownOp(err) {
-			return nil, fault.New("ConflictException", "An HSM in cluster %s runs an earlier release: upgrade its host first.", cluster.ID)
-		}
 		if err := errors.Join(err, s.Restored(ctx, cluster.ID)); err != nil {
 			return nil, hsmFault(err, "Restoring keys in cluster %s was interrupted after %d keys. Run the command again.", cluster.ID, len(restored))
 		}

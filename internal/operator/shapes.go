@@ -99,7 +99,7 @@ type BeginBackupInput struct {
 // BeginBackupOutput confirms the input.
 type BeginBackupOutput struct {
 	FileId *string // releases before 0.4.0 have no list, and return none
-	// HsmsClosed is true if Close has made all HSMs refuse changes. Those of releases before 0.4.0 do not, and such nodes return none.
+	// HsmsClosed is true after Close. Without it, the command of 0.11.0 prints a warning.
 	HsmsClosed *bool
 	// Journals has, after Close, the outage directories of nodes that have ended and may have left events there.
 	Journals []string `json:",omitempty"`

@@ -108,7 +108,7 @@ func (i *core) closeHere(ctx context.Context) error {
 	if err := i.work.Close(ctx); err != nil {
 		return err
 	}
-	if _, err := i.clusters.FollowClosing(ctx); err != nil {
+	if err := i.clusters.FollowClosing(ctx); err != nil {
 		return err
 	}
 	if err := i.kind.awaitJournal(ctx); err != nil {
@@ -125,7 +125,7 @@ func (i *core) openHere() {
 	if i.calls.IsClosed() {
 		ctx, cancel := context.WithTimeout(context.Background(), reopenTimeout)
 		defer cancel()
-		if _, err := i.clusters.FollowClosing(ctx); err != nil {
+		if err := i.clusters.FollowClosing(ctx); err != nil {
 			i.common.Log.Warn("an HSM does not accept changes again yet", "error", err)
 		}
 		i.common.Log.Info("the installation is open again")

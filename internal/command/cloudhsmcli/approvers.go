@@ -22,9 +22,6 @@ type listedQuorum struct {
 
 func (*listApproversCommand) run(ctx context.Context, s *session) (any, error) {
 	all, err := s.listQuorums(ctx)
-	if hsmproto.IsUnknownOp(err) {
-		return nil, failure("An HSM is running an earlier version. Finish the upgrade, and repeat the command")
-	}
 	return object{{"quorums", all}}, err
 }
 

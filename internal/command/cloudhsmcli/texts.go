@@ -25,7 +25,6 @@ const (
 		"that signed the cluster's certificate: --hsm-ca-cert FILE")
 	textAmbiguous    = failure("The cluster did not confirm the request, which may or may not have been carried out")
 	textUnavailable  = failure("The cluster cannot carry out the request at the moment")
-	textEarlierHsm   = failure("An HSM is running an earlier release: upgrade its host first")
 	textInterrupted  = failure("Interrupted")
 	textBadSignature = failure("Signature verification failed")
 )
@@ -73,8 +72,6 @@ func errorText(err error) string {
 		return textInterrupted.Error()
 	case errors.Is(err, hsmclient.ErrUnreachable):
 		return unreachableText(hsmclient.Tried(err))
-	case hsmproto.IsUnknownOp(err):
-		return textEarlierHsm.Error()
 	case hsmproto.IsMFARequired(err):
 		return textMFARequired.Error()
 	case errors.As(err, &login) && errors.As(err, &refusal):

@@ -14,9 +14,6 @@ import (
 // A cluster that enforces mutual TLS still accepts the installation's own clients, such as key stores. Each process of the installation has a
 // client key for that, which is only in its memory, so no copy of the installation has it. HSMs know the keys by their fingerprints.
 
-// NoClientKey is listed in place of a fingerprint for a running node of 0.4.0, which has no client key.
-const NoClientKey = "none"
-
 // Fingerprint returns the SHA-256 hash of a certificate's public key, in hex.
 func Fingerprint(c *x509.Certificate) string {
 	sum := sha256.Sum256(c.RawSubjectPublicKeyInfo)

@@ -110,8 +110,6 @@ func (c *Cluster) tryEach(ctx context.Context, links []*link, op hsmproto.Op, in
 		case isLost(err), errors.Is(err, hsmproto.ErrSlow):
 		case l.isOutdated(err):
 			l.conn.Close()
-		case op == hsmproto.OpIssueIV && hsmproto.IsUnknownOp(err):
-			result = err // another HSM may be upgraded already
 		case errors.Is(err, ErrNotLoggedIn):
 			l.expireLogin()
 		case errors.Is(err, errUnavailable), errors.Is(err, errKeyNotFound):

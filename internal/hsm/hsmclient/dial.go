@@ -107,7 +107,7 @@ func (d *dialer) handshake(ctx context.Context, address string) (*hsmproto.Conn,
 	return conn, nil
 }
 
-// errOtherSupervisor is returned for HSMs of earlier versions, which ignore the protocol. They refuse no client.
+// errOtherSupervisor is returned for a server that ignores the protocol instead of rejecting it.
 var errOtherSupervisor = errors.New("the HSM belongs to another installation")
 
 // ignoreClosed drops the error of closing a connection that a failed handshake has already closed.

@@ -93,7 +93,6 @@ const (
 	serveThenRefuse        // executed, and refused with UNAVAILABLE
 	lagging                // FindKeys returns no keys
 	refuseConflict         // refused with CONFLICT
-	refuseUnknown          // refused as by an earlier release
 )
 
 // fakeCluster is the state that the fake HSMs share: users and keys, without any cryptography.
@@ -123,8 +122,6 @@ type fakeHsm struct {
 
 	clusterID string   // for Info
 	members   []string // for Info
-
-	earlierRelease bool // does not know KeepLastAttempt
 }
 
 func newFakeCluster(t testing.TB, n int) (*fakeCluster, []*fakeHsm) {
@@ -264,8 +261,6 @@ func (h *fakeHsm) answer(user *string, frame hsmproto.Frame) (reply []byte, ok b
 		*user, err = "", ErrNotLoggedIn
 	case refuseConflict:
 		err = errConflict
-	case refuseUnknown:
-		err = hsmproto.ErrUnknownOp
 	case serve:
 		out, err = h.execute(user, frame)
 	}
@@ -358,8 +353,6 @@ func (h *fakeHsm) logIn(user *string, request hsmproto.LoginRequest) (any, error
 		return nil, refuse(hsmproto.CodeBadRequest)
 	case h.failures >= 5:
 		return nil, refuse(hsmproto.CodeLocked)
-	case request.KeepLastAttempt && h.earlierRelease:
-		return nil, hsmproto.ErrUnreadable
 	case request.KeepLastAttempt && h.failures == 4:
 		return nil, refuse(hsmproto.CodeLastAttempt)
 	case !right:

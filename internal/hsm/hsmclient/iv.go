@@ -15,7 +15,7 @@ type IV struct {
 	issuer *link
 }
 
-// IssueIV returns an IV for a key. If all HSMs are of 0.3.0, the refusal is hsmproto.ErrUnknownOp.
+// IssueIV returns an IV for a key.
 func (c *Cluster) IssueIV(ctx context.Context, reference uint64) (*IV, error) {
 	iv := new(IV)
 	if err := c.call(ctx, needLogin, hsmproto.OpIssueIV, &hsmproto.CryptRequest{Reference: reference}, iv); err != nil {

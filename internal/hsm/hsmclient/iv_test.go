@@ -9,7 +9,7 @@ import (
 	"keyward/internal/keywardtest/must"
 )
 
-// TestIssuedIV uses an IV only with its HSM, beside one of an earlier release.
+// TestIssuedIV uses an IV only with its HSM.
 func TestIssuedIV(t *testing.T) {
 	t.Parallel()
 	fake, hsms := newFakeCluster(t, 2)
@@ -19,16 +19,11 @@ func TestIssuedIV(t *testing.T) {
 	_, err := c.Login(t.Context(), kmsuser("password-1"))
 	must.Do(t, err)
 	eventually(t, c, "both have a login", allLoggedIn(2))
-	upgraded, encryption := hsms[1], serve
-	set := func(h *fakeHsm, f fate) {
-		fake.mu.Lock()
-		defer fake.mu.Unlock()
-		upgraded, encryption = h, f
-	}
+	encryption := serve
 	fake.setFate(func(h *fakeHsm, op hsmproto.Op) fate {
 		switch {
-		case op == hsmproto.OpIssueIV && h != upgraded:
-			return refuseUnknown
+		case op == hsmproto.OpIssueIV && h != hsms[1]:
+			return refuseUnavailable
 		case op == hsmproto.OpEncrypt:
 			return encryption
 		}
@@ -43,11 +38,9 @@ func TestIssuedIV(t *testing.T) {
 	for range 2 * turn {
 		must.Do(t, encrypt())
 	}
-	set(nil, serve)
-	if _, err := c.IssueIV(t.Context(), 1); !hsmproto.IsUnknownOp(err) {
-		t.Errorf("without an upgraded HSM: %v", err)
-	}
-	set(hsms[1], refuseNotLoggedIn)
+	fake.mu.Lock()
+	encryption = refuseNotLoggedIn
+	fake.mu.Unlock()
 	if err := encrypt(); err == nil || errors.Is(err, ErrNotLoggedIn) {
 		t.Errorf("after the end of one session: %v", err)
 	}

@@ -23,7 +23,7 @@ type Credentials struct {
 	// Sign is for a user with MFA. Login calls it once, so the login is not renewed on a new connection.
 	Sign Signer
 	// KeepLastAttempt is for text that may not be meant as a password, such as redirected input. It is
-	// not tried if a failure would lock the user. HSMs of earlier releases try it nevertheless.
+	// not tried if a failure would lock the user.
 	KeepLastAttempt bool
 }
 
@@ -162,10 +162,6 @@ func (l *link) logIn(ctx context.Context, request *hsmproto.LoginRequest) (hsmpr
 	defer cancel()
 	var reply hsmproto.LoginReply
 	err := l.conn.Call(ctx, hsmproto.OpLogin, request, &reply)
-	if request.KeepLastAttempt && hsmproto.IsUnreadable(err) { // an earlier release
-		request.KeepLastAttempt = false
-		err = l.conn.Call(ctx, hsmproto.OpLogin, request, &reply)
-	}
 	if err != nil && ctx.Err() != nil {
 		l.conn.Close()
 	}

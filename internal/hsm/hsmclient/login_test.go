@@ -40,20 +40,17 @@ func TestRefusedLoginEndsOtherLogins(t *testing.T) {
 
 func TestKeepLastAttempt(t *testing.T) {
 	for name, c := range map[string]struct {
-		failures       [2]int
-		earlierRelease bool
-		want           error
+		failures [2]int
+		want     error
 	}{
-		"last attempt":                 {failures: [2]int{4, 0}, want: refuse(hsmproto.CodeLastAttempt)},
-		"another HSM has verified it":  {failures: [2]int{0, 4}},
-		"the HSMs lack this safeguard": {earlierRelease: true},
+		"last attempt":                {failures: [2]int{4, 0}, want: refuse(hsmproto.CodeLastAttempt)},
+		"another HSM has verified it": {failures: [2]int{0, 4}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			fake, hsms := newFakeCluster(t, 2)
 			for n, h := range hsms {
 				h.mu.Lock()
 				h.failures = c.failures[n]
-				h.earlierRelease = c.earlierRelease
 				h.mu.Unlock()
 			}
 

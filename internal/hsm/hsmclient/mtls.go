@@ -10,11 +10,9 @@ import (
 // ErrCertificateRefused means that the cluster enforces mutual TLS and does not accept Config.ClientCertificate.
 var ErrCertificateRefused error = &hsmproto.Error{Code: hsmproto.CodeClientCertificate}
 
-// MTLS returns the cluster's settings for mutual TLS. It needs no login. HSMs of 0.4.0 have none.
+// MTLS returns the cluster's settings for mutual TLS. It needs no login.
 func (c *Cluster) MTLS(ctx context.Context) (reply hsmproto.MTLSReply, err error) {
-	if err = c.call(ctx, needConn, hsmproto.OpMTLS, hsmproto.Empty{}, &reply); hsmproto.IsUnknownOp(err) {
-		err = nil
-	}
+	err = c.call(ctx, needConn, hsmproto.OpMTLS, hsmproto.Empty{}, &reply)
 	return reply, err
 }
 
@@ -45,9 +43,6 @@ func (c *Cluster) changeMTLS(ctx context.Context, op hsmproto.Op, q hsmproto.MTL
 		if err = c.callOnce(ctx, needLogin, op, &q, reply); !errors.Is(err, errConflict) {
 			break
 		}
-	}
-	if hsmproto.IsUnknownOp(err) {
-		return &hsmproto.Error{Code: hsmproto.CodeBadRequest, Detail: "An HSM has an earlier release, which has no mTLS: upgrade its machine first"}
 	}
 	return err
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"keyward/internal/base/secret"
 	"keyward/internal/hsm/hsmproto"
@@ -200,15 +199,7 @@ func (c *Cluster) confirmed(ctx context.Context, key hsmproto.Key, unsure error)
 func (c *Cluster) AddKeys(ctx context.Context, request hsmproto.Addition) ([]hsmproto.Key, error) {
 	var reply hsmproto.KeysReply
 	err := c.callOnce(ctx, needLogin, request.Op(), request, &reply)
-	return reply.Keys, explainUnreadable(err)
-}
-
-// explainUnreadable adds the likely reason to hsmproto.ErrUnreadable.
-func explainUnreadable(err error) error {
-	if hsmproto.IsUnreadable(err) {
-		return &hsmproto.Error{Code: hsmproto.CodeBadRequest, Detail: "The HSM cannot read the request. If it has an earlier release, upgrade all machines first"}
-	}
-	return err
+	return reply.Keys, err
 }
 
 // Ticket returns the ticket for keys that AddKeys will insert. Both use the same HSM, unless it fails meanwhile.
@@ -225,7 +216,7 @@ func (c *Cluster) ExportKey(ctx context.Context, request hsmproto.ExportKeyReque
 
 // ChangeKey changes attributes of a key. It may return ErrAmbiguous. A repeated request could undo a later change.
 func (c *Cluster) ChangeKey(ctx context.Context, request hsmproto.ChangeKeyRequest) error {
-	return explainUnreadable(c.callOnce(ctx, needLogin, hsmproto.OpChangeKey, &request, nil))
+	return c.callOnce(ctx, needLogin, hsmproto.OpChangeKey, &request, nil)
 }
 
 // ShareKey lets another user use a key, or ends that. It may return ErrAmbiguous, like ChangeKey.
@@ -261,23 +252,16 @@ func (c *Cluster) FindKeys(ctx context.Context, request hsmproto.FindKeysRequest
 	return c.find(ctx, needLogin, request)
 }
 
-// FindPublic returns one page of the public keys and certificates that need no login. HSMs of 0.3.0 return no keys, but also private certificates.
+// FindPublic returns one page of the public keys and certificates that need no login.
 func (c *Cluster) FindPublic(ctx context.Context, request hsmproto.FindKeysRequest) (hsmproto.FindKeysReply, error) {
 	return c.find(ctx, needConn, request)
 }
 
-// find asks for extras and quorums only if a key has them. Then all HSMs know them.
 func (c *Cluster) find(ctx context.Context, n access, request hsmproto.FindKeysRequest) (hsmproto.FindKeysReply, error) {
+	request.Extras, request.Quorum = true, true
+
 	var reply hsmproto.FindKeysReply
 	err := c.call(ctx, n, hsmproto.OpFindKeys, &request, &reply)
-	some := func(attribute string) bool {
-		return slices.ContainsFunc(reply.Keys, func(k hsmproto.Key) bool { return k.Attributes[attribute] })
-	}
-	extras, quorum := request.Extras || some(hsmproto.HasExtras), request.Quorum || some(hsmproto.HasQuorum)
-	if err == nil && (extras != request.Extras || quorum != request.Quorum) {
-		request.Extras, request.Quorum = extras, quorum
-		return c.find(ctx, n, request)
-	}
 	return reply, err
 }
 

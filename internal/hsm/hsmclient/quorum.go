@@ -9,13 +9,10 @@ import (
 // Quorum returns the settings of quorum authentication. It needs no login.
 func (c *Cluster) Quorum(ctx context.Context) (reply hsmproto.QuorumReply, err error) {
 	err = c.call(ctx, needConn, hsmproto.OpQuorum, hsmproto.Empty{}, &reply)
-	if hsmproto.IsUnknownOp(err) { // a cluster with an HSM of 0.4.0 cannot have other settings
-		return hsmproto.NoQuorum(), nil
-	}
 	return reply, err
 }
 
-// KeyApprovers returns the approvers of all keys that have a quorum. It needs no login. An HSM of 0.5.0 returns hsmproto.ErrUnknownOp.
+// KeyApprovers returns the approvers of all keys that have a quorum. It needs no login.
 func (c *Cluster) KeyApprovers(ctx context.Context) (all []hsmproto.KeyApprovers, err error) {
 	for after := uint64(0); ; after = all[len(all)-1].Reference {
 		var page hsmproto.KeyApproversReply

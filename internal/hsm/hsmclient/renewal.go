@@ -23,14 +23,14 @@ func (l *link) presentRenewal(ctx context.Context, presented *tls.Certificate) *
 		return presented
 	}
 	defer conn.Close()
-	if err := conn.Call(ctx, hsmproto.OpRenew, l.conn.Binding(), nil); err != nil && !hsmproto.IsUnknownOp(err) {
+	if err := conn.Call(ctx, hsmproto.OpRenew, l.conn.Binding(), nil); err != nil {
 		return presented
 	}
 	return current
 }
 
 // isOutdated reports whether err refuses a certificate that has been renewed since l was dialled, so that a new connection may be accepted.
-// That happens with HSMs of 0.5.0, which lack OpRenew, and after a renewal in the last second.
+// That happens after a renewal in the last second.
 func (l *link) isOutdated(err error) bool {
 	return errors.Is(err, ErrCertificateRefused) && l.certificate != l.member.cluster.cfg.ClientCertificate()
 }

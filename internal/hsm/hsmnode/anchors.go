@@ -12,7 +12,6 @@ import (
 	"slices"
 	"time"
 
-	"keyward/internal/hsm/addressbook"
 	"keyward/internal/hsm/hsmproto"
 	"keyward/internal/hsm/hsmstate"
 )
@@ -58,10 +57,6 @@ func (c *client) setEnforcement(ctx context.Context, q *hsmproto.MTLSRequest) (a
 	own, err := c.ownAnchors()
 	if err != nil {
 		return nil, err
-	}
-	if q.Enforced && slices.Contains(c.node.clientKeys(), addressbook.NoClientKey) {
-		return nil, &hsmproto.Error{Code: hsmproto.CodeBadRequest,
-			Detail: "A node has an earlier release, whose key stores cannot connect with mTLS: upgrade all nodes first"}
 	}
 	_, err = c.propose(ctx, &hsmstate.SetEnforcement{MTLSChange: c.mtlsChange(q), Enforced: q.Enforced, Client: own})
 	return hsmproto.Empty{}, err

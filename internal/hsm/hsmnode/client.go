@@ -211,9 +211,6 @@ func (c *client) propose(ctx context.Context, command hsmstate.Command) (hsmstat
 	if err := c.check(command); err != nil {
 		return hsmstate.Result{}, err
 	}
-	if err := c.node.requireUnderstanding(ctx, command); err != nil {
-		return hsmstate.Result{}, err
-	}
 	result, err := c.node.proposeForClient(ctx, command, lostInMove)
 	if err == nil && result.Refusal != nil {
 		err = result.Refusal

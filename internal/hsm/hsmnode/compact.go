@@ -7,12 +7,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"keyward/internal/base/delay"
 	"keyward/internal/base/durable"
 )
 
@@ -23,24 +21,15 @@ var snapshotBytes = int64(8 << 20)
 // fewTrailingEntries is the number of entries that are kept after a snapshot because of the log's size.
 const fewTrailingEntries = 64
 
-// insertionPause is the time between an hsmstate.InsertKey and the snapshot after it. Keys are often inserted in a row.
-const insertionPause = time.Second
-
 // compact makes a snapshot and shortens the log whenever it has grown by snapshotBytes. Raft only counts entries, so
 // large entries could fill the disk.
-//
-// It also empties the log after an hsmstate.InsertKey, so that an HSM of an earlier release can join the cluster later.
 func (g *group) compact() {
 	for {
 		applied := g.state.applied.wait()
-		var err error
-		if g.state.inserted.Load() && delay.Sleep(g.ctx, insertionPause) {
-			err = g.shortenLog(0)
-		} else if g.state.logged.Load() >= snapshotBytes {
-			err = g.shortenLog(fewTrailingEntries)
-		}
-		if err != nil && g.ctx.Err() == nil {
-			g.node.log.Warn("shortening the replicated log failed", "error", err)
+		if g.state.logged.Load() >= snapshotBytes {
+			if err := g.shortenLog(); err != nil && g.ctx.Err() == nil {
+				g.node.log.Warn("shortening the replicated log failed", "error", err)
+			}
 		}
 		select {
 		case <-applied:
@@ -50,9 +39,9 @@ func (g *group) compact() {
 	}
 }
 
-func (g *group) shortenLog(trailing uint64) error {
+func (g *group) shortenLog() error {
 	config := g.raft.ReloadableConfig()
-	config.TrailingLogs = trailing
+	config.TrailingLogs = fewTrailingEntries
 	if err := g.raft.ReloadConfig(config); err != nil {
 		return err
 	}

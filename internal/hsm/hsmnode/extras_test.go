@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"keyward/internal/hsm/hsmproto"
-	"keyward/internal/hsm/hsmstate"
 )
 
 // extraRules has a star for each class that can have an attribute. The last columns say whether it can be added (A), and removed or replaced
@@ -94,7 +93,7 @@ func (c *classTest) expectExtra(how, name string, want []byte, allowed bool, k h
 	case allowed && (err != nil || !bytes.Equal(c.owner.extrasOf(k)[name], want)):
 		c.t.Errorf("%s, %s with %s %x: the key lacks it: %v", c.importing.Class, how, name, want, err)
 	case k.Extras != nil:
-		c.t.Errorf("%s: the reply has extras, which clients of 0.3.0 cannot read", how)
+		c.t.Errorf("%s: the reply has extras, which were not requested", how)
 	}
 }
 
@@ -157,54 +156,5 @@ func checkTemplates(t *testing.T, u *user, with hsmproto.Key) {
 	for _, q := range wrong {
 		_, err := u.addKey(&q)
 		refused(t, err, hsmproto.CodeKeyAttribute)
-	}
-}
-
-// TestNewKeysWaitForAllHsms checks that the first key with extras needs every HSM, and that the cluster remembers it, but its backup does not.
-func TestNewKeysWaitForAllHsms(t *testing.T) {
-	t.Parallel()
-	c, _ := newInsiders(t)
-	absent := func(ids ...string) {
-		if err := c.node.vault.update(func(d *device) error { d.Absent = ids; return nil }); err != nil {
-			t.Fatal(err)
-		}
-	}
-	subject := hsmproto.Extras{hsmproto.ExtraSubject: []byte("subject")}
-	plain := request{hsmproto.OpGenerateSecret, hsmproto.GenerateSecretRequest{Type: hsmproto.TypeAES, Length: 32, Lifetime: oneHsm}}
-	absent("hsm-away")
-	k := c.must(t, plain).(hsmproto.KeysReply).Keys[0]
-	change := request{hsmproto.OpChangeKey, hsmproto.ChangeKeyRequest{Reference: k.Reference, Extras: subject}}
-	for _, q := range []request{
-		change,
-		{hsmproto.OpCopyKey, hsmproto.CopyKeyRequest{Reference: k.Reference, Key: hsmproto.NewKey{Extras: subject}, Lifetime: oneHsm}},
-		{hsmproto.OpGeneratePair, hsmproto.GeneratePairRequest{Ed25519: true, Lifetime: oneHsm}},
-	} {
-		if _, err := c.call(t.Context(), q.op, q.body(t)); err == nil || !strings.Contains(err.Error(), "hsm-away") {
-			t.Errorf("operation %d: %v", q.op, err)
-		}
-	}
-	absent()
-	c.must(t, change)
-	absent("hsm-away")
-	c.must(t, change)
-	extended := func(save func(*hsmstate.Machine) ([]byte, error)) bool {
-		var data []byte
-		var err error
-		c.node.group.Load().state.read(func(m *hsmstate.Machine) { data, err = save(m) })
-		if err != nil {
-			t.Fatal(err)
-		}
-		m, err := hsmstate.Restore(data)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return m.Release() == hsmstate.Release04
-	}
-	if !extended((*hsmstate.Machine).Backup) {
-		t.Error("HSMs of 0.3.0 could join a cluster from the backup")
-	}
-	c.must(t, request{hsmproto.OpDeleteKey, hsmproto.DeleteKeyRequest{Reference: k.Reference}})
-	if snapshot, backup := extended((*hsmstate.Machine).Snapshot), extended((*hsmstate.Machine).Backup); !snapshot || backup {
-		t.Errorf("after the deletion, the snapshot is extended: %t, and the backup: %t", snapshot, backup)
 	}
 }

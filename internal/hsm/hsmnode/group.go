@@ -54,8 +54,7 @@ type group struct {
 	transport    *announcer
 	stream       *stream
 	arrived      atomic.Bool
-	caughtUp     uint64   // used by maintain: the term in which this leader has applied all earlier entries
-	outdated     []string // used by maintain: the incarnations that admit has refused
+	caughtUp     uint64 // used by maintain: the term in which this leader has applied all earlier entries
 
 	purges     chan chan<- struct{}  // requests to keepPurging, which closes each channel
 	purgeError atomic.Pointer[error] // of the last purge

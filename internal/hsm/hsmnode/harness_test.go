@@ -30,7 +30,6 @@ import (
 
 	"keyward/internal/base/secret"
 	"keyward/internal/hsm/hsmproto"
-	"keyward/internal/hsm/hsmstate"
 	"keyward/internal/hsm/hsmtest/loopback"
 	"keyward/internal/keywardtest/logs"
 	"keyward/internal/keywardtest/parallel"
@@ -41,7 +40,6 @@ const (
 	reexec    = "KEYWARD_TEST_HSM"
 	smallLogs = "KEYWARD_TEST_HSM_SMALL_LOGS" // HSMs make snapshots after 32 KiB of log
 	purging   = "KEYWARD_TEST_HSM_PURGING"    // HSMs purge without a request
-	earlier   = "KEYWARD_TEST_HSM_EARLIER"    // the HSM answers its peers like one of this release: 0.3.0 or 0.4.0
 )
 
 // TestMain runs an HSM if a test has started the binary as one.
@@ -53,9 +51,6 @@ func TestMain(m *testing.M) {
 		os.Exit(m.Run())
 	}
 	heartbeat, leaderLease = 700*time.Millisecond, 650*time.Millisecond
-	if r, ok := map[string]hsmstate.Release{"0.3.0": hsmstate.Release03, "0.4.0": hsmstate.Release04}[os.Getenv(earlier)]; ok {
-		ownRelease = r
-	}
 	purgeCheck = time.Hour // tests damage and compare logs
 	if os.Getenv(purging) != "" {
 		purgeCheck = 10 * time.Millisecond

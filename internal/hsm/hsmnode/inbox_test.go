@@ -195,8 +195,8 @@ func (p *process) awaitExit() {
 func TestFollowerAcceptsRepeatedRequests(t *testing.T) {
 	t.Parallel()
 	for name, follower := range map[string]func(*testing.T) *process{
-		"after joining":           joinedBySnapshot,
-		"after replicating a key": withReplicatedKey,
+		"after joining": joinedBySnapshot,
+		"after a purge": purged,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -221,17 +221,13 @@ func joinedBySnapshot(t *testing.T) *process {
 	return restoredPair(newCluster(t, 1, "cu"))
 }
 
-func withReplicatedKey(t *testing.T) *process {
+func purged(t *testing.T) *process {
 	t.Helper()
-	original := newCluster(t, 1, "cu")
-	p := restoredPair(original)
+	p := restoredPair(newCluster(t, 1, "cu"))
 
-	owner, receiver := original.hsms[0].owner(), p.owner()
-	inserted := p.manifest().Progress.Applied + 1 // or later
-	_, err := owner.replicate(owner.generate("replicated", nil, 1).Reference, receiver)
-	must.Do(t, err)
-
-	wait.Within(t, maxWait, "a snapshot with the key", func() bool { return p.hasSnapshotWith(inserted) })
+	c := p.owner()
+	c.delete(c.generate("deleted", nil, 1))
+	p.purge()
 	return p
 }
 

@@ -136,7 +136,7 @@ func (c *client) openSession(ctx context.Context, open *hsmstate.OpenSession, wa
 		sessions.end(*old)
 	}
 	reply := hsmproto.LoginReply{User: result.User.User, Role: result.User.Role}
-	if wantVersion { // clients of earlier releases refuse it
+	if wantVersion {
 		reply.PasswordVersion = open.PasswordVersion
 	}
 	return reply, nil

@@ -82,7 +82,7 @@ func TestLostVotes(t *testing.T) {
 	n := p.open()
 	g := n.replicate(t)
 	wait.Within(t, maxWait, "the group to be ready", g.ready)
-	if err := errors.Join(g.shortenLog(fewTrailingEntries), n.shutdown(nil)); err != nil {
+	if err := errors.Join(g.shortenLog(), n.shutdown(nil)); err != nil {
 		t.Fatal(err)
 	}
 	votes := filepath.Join(n.vault.raftDir(), "log", "wal-meta.db")

@@ -61,12 +61,6 @@ func (m *manager) call(ctx context.Context, op hsmproto.Op, body []byte) (any, e
 	case hsmproto.OpDigest:
 		return m.node.digest()
 	case hsmproto.OpManifest:
-		return handle(ctx, body, func(_ context.Context, q *hsmproto.ManifestRequest) (any, error) {
-			reply, err := m.readManifest(q)
-			reply.Page = reply.Page.WithoutDetails()
-			return reply, err
-		})
-	case hsmproto.OpDetailedManifest:
 		return handle(ctx, body, func(_ context.Context, q *hsmproto.ManifestRequest) (any, error) { return m.readManifest(q) })
 	case hsmproto.OpSetReadOnly:
 		return handle(ctx, body, m.node.readOnly.set)
@@ -97,9 +91,6 @@ func (n *node) status() hsmproto.StatusReply {
 		reply.Initialized, reply.Activated = certificate != "", ready && m.Activated()
 		_, reply.Sessions, reply.Keys = m.Counts()
 		reply.WrongPasswords = m.WrongPasswords()
-		if len(n.config.ControlPlane) > 0 { // a supervisor of 0.4.0 would refuse the member
-			reply.Release = int(m.Release())
-		}
 	})
 	return reply
 }

@@ -47,10 +47,9 @@ func TestManifest(t *testing.T) {
 	if other := f.hsms[1].manifest(); other.Digest != saved.Digest || saved.Digest == empty.Digest {
 		t.Errorf("digests: %s before the key, then %s and %s", empty.Digest, saved.Digest, other.Digest)
 	}
-	var old hsmproto.ManifestReply
-	err := p.managed.Call(t.Context(), hsmproto.OpManifest, hsmproto.ManifestRequest{}, &old)
-	if err != nil || old.Page.Users != nil || old.Page.Keys[0].Record != nil || saved.Covers(&old.Page) || old.Page.Covers(empty) || !saved.Covers(empty) {
-		t.Errorf("the manifest for 0.4.0 is %+v, %v", old.Page, err)
+	undetailed := &hsmproto.Manifest{} // as stored by 0.4.0
+	if saved.Covers(undetailed) || undetailed.Covers(empty) || !saved.Covers(empty) {
+		t.Error("a manifest must cover an earlier one, unless either lacks details")
 	}
 	config := p.config
 	config.Backup = p.takeBackup()

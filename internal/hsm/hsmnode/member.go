@@ -249,9 +249,6 @@ func (g *group) followHsms(d *device) error {
 func (g *group) addMember(m hsmproto.Member) error {
 	ctx, cancel := context.WithTimeout(g.ctx, catchUpLimit)
 	defer cancel()
-	if err := g.admit(ctx, m); err != nil {
-		return err
-	}
 	secrets, err := g.node.sealSecrets(m, g.number)
 	if err != nil {
 		return err

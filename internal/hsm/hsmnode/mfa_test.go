@@ -4,7 +4,6 @@ import (
 	"crypto"
 	"crypto/rsa"
 	"crypto/x509"
-	"strings"
 	"testing"
 	"time"
 
@@ -157,13 +156,4 @@ func TestMFAAndReplicasNeedApproval(t *testing.T) {
 	approval := approve()
 	refused(t, keys["admin"].enable(admin, "third", hsmproto.RoleAdmin, approval), hsmproto.CodeQuorum)
 	succeeds(t, spare.enable(admin, "third", hsmproto.RoleAdmin, approval))
-}
-
-func TestMFAWaitsForAllHsms(t *testing.T) {
-	t.Parallel()
-	_, first, _ := halfUpgraded(t)
-	admin := first.client().login("admin", hsmproto.RoleAdmin, adminPassword)
-	if err := newFactor(t).enable(admin, "cu", hsmproto.RoleCryptoUser, nil); err == nil || !strings.Contains(err.Error(), "has an earlier release") {
-		t.Errorf("got %v", err)
-	}
 }

@@ -1,32 +1,18 @@
 package hsmnode
 
 import (
-	"strings"
 	"testing"
 
 	"keyward/internal/hsm/hsmkey"
 	"keyward/internal/hsm/hsmproto"
-	"keyward/internal/keywardtest/wait"
 )
 
-// TestMLDSAAfterUpgrade checks that ML-DSA keys wait for the last HSM of 0.4.0, and survive a backup.
-func TestMLDSAAfterUpgrade(t *testing.T) {
+func TestMLDSASurvivesBackup(t *testing.T) {
 	t.Parallel()
-	f, first, second := halfUpgraded(t)
+	f := newCluster(t, 2, "cu")
+	first := f.hsms[0]
 	u := first.client().login("cu", hsmproto.RoleCryptoUser, userPassword)
-	generate := &hsmproto.GeneratePairRequest{MLDSA: "ML-DSA-65", Private: hsmproto.NewKey{Set: flags{"sign": true}}}
-	if _, err := u.addKey(generate); err == nil || !strings.Contains(err.Error(), "hsm-2 has an earlier release") {
-		t.Fatalf("beside an HSM of 0.4.0: %v", err)
-	}
-	second.end()
-	second.env = nil
-	second.start()
-	var key hsmproto.Key
-	wait.Within(t, maxWait, "a new key", func() bool { // the HSMs may be electing a leader
-		var err error
-		key, err = u.addKey(generate)
-		return err == nil
-	})
+	key := u.mustAdd(&hsmproto.GeneratePairRequest{MLDSA: "ML-DSA-65", Private: hsmproto.NewKey{Set: flags{"sign": true}}})
 	_, err := u.addKey(&hsmproto.GeneratePairRequest{MLDSA: "ML-DSA-1"})
 	refused(t, err, hsmproto.CodeBadRequest)
 

@@ -6,7 +6,6 @@ import (
 	"net"
 	"runtime"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 	"weak"
@@ -31,22 +30,14 @@ func (p *process) clientOf(ca *authority) *user {
 	return u
 }
 
-// TestEnforcement checks that enforcement waits for an upgrade, ends open connections, and survives a restore.
+// TestEnforcement checks that enforcement ends open connections and survives a restore.
 func TestEnforcement(t *testing.T) {
 	t.Parallel()
-	f, first, second := halfUpgraded(t)
+	f := newCluster(t, 2, "cu")
+	first, second := f.hsms[0], f.hsms[1]
 	ca := newAuthority(t, "clients")
 	admin := first.clientOf(ca).login("admin", hsmproto.RoleAdmin, adminPassword)
-	register := func() error {
-		return admin.call(hsmproto.OpRegisterAnchor, hsmproto.MTLSRequest{Chain: [][]byte{ca.cert.Raw}}, nil)
-	}
-	if err := register(); err == nil || !strings.Contains(err.Error(), "hsm-2 has an earlier release") {
-		t.Fatalf("beside an HSM of 0.4.0: %v", err)
-	}
-	second.end()
-	second.env = nil
-	second.start()
-	wait.Within(t, maxWait, "the trust anchor to be registered", func() bool { err := register(); return err == nil || strings.Contains(err.Error(), "already exists") })
+	admin.must(hsmproto.OpRegisterAnchor, hsmproto.MTLSRequest{Chain: [][]byte{ca.cert.Raw}}, nil)
 	second.serves()
 
 	idle, busy := second.client(), second.client()

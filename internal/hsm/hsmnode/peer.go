@@ -21,8 +21,11 @@ const (
 	opApplied
 	opEnroll
 	opClock
-	opRelease04 // HSMs of earlier releases do not know it; request and reply are empty
-	opRelease05 // likewise
+
+	// An HSM of 0.11.0 sends these before it admits a member, and before some commands. Request and
+	// reply are empty.
+	opRelease04
+	opRelease05
 )
 
 const appliedLimit = 30 * time.Second // callers have their own, shorter limit
@@ -157,9 +160,6 @@ func (s *peerService) call(ctx context.Context, op hsmproto.Op, body []byte) (an
 	case opEnroll:
 		return handle(ctx, body, s.enroll)
 	case opRelease04, opRelease05:
-		if op > releaseOps[ownRelease] {
-			return nil, hsmproto.ErrUnknownOp
-		}
 		return hsmproto.Empty{}, nil
 	case opClock:
 		return clockReply{Now: time.Now().UnixNano()}, nil

@@ -340,18 +340,6 @@ func TestLaggingHsmKnowsTheQuorum(t *testing.T) {
 	}
 }
 
-func TestAdminQuorumWaitsForUpgrade(t *testing.T) {
-	t.Parallel()
-	_, first, _ := halfUpgraded(t)
-	admin, deregister := first.as("admin"), adminRequest("admin", nil)
-	deregister.DeregisterQuorum = true
-	for _, q := range append(quorumRequests(), request{hsmproto.OpChangePassword, deregister}) {
-		if err := admin.call(q.op, q.message, nil); err == nil || !strings.Contains(err.Error(), "hsm-2 has an earlier release") {
-			t.Errorf("operation %d: %v", q.op, err)
-		}
-	}
-}
-
 // quorumRequests returns changes that an admin can make in a cluster without a quorum.
 func quorumRequests() []request {
 	return []request{

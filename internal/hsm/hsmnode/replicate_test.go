@@ -2,15 +2,10 @@ package hsmnode
 
 import (
 	"bytes"
-	"errors"
-	"fmt"
-	"path/filepath"
 	"reflect"
-	"slices"
 	"testing"
 
 	"keyward/internal/hsm/hsmproto"
-	"keyward/internal/keywardtest/wait"
 )
 
 // export returns the record of a key for the session of another user.
@@ -90,7 +85,6 @@ func TestReplication(t *testing.T) {
 	if record, err = alice.export(reference, cloneAlice); err != nil {
 		t.Fatal(err)
 	}
-	inserted := first.manifest().Progress.Applied + 1 // or later
 
 	got, err := cloneAlice.insert(record)
 	var found hsmproto.FindKeysReply
@@ -112,28 +106,10 @@ func TestReplication(t *testing.T) {
 	_, err = admin.replicate(as(f, "carol").generate("", nil, 1).Reference, cloneAdmin)
 	refused(t, err, hsmproto.CodeBadRequest) // the clone lacks the owner
 
-	// Earlier releases do not know the command, so it must not stay in the log.
-	wait.Within(t, maxWait, "a snapshot with the inserted key", func() bool { return first.hasSnapshotWith(inserted) })
 	late := clone.add(hsmproto.CreateJoin)
 	clone.setMembers(clone.hsms...)
 	late.until("joined", voters(3))
 	if text, err := late.client().login("bob", hsmproto.RoleCryptoUser, userPassword).decrypt(id, sealed); err != nil || text != "text" {
 		t.Errorf("in the clone: %q, %v", text, err)
 	}
-	first.end()
-	g := first.open().replicate(t)
-	oldest, err := g.storage.log.FirstIndex()
-	if err := errors.Join(err, g.close()); err != nil || oldest > 0 && oldest <= inserted {
-		t.Errorf("the key is in entry %d, and the log begins with %d: %v", inserted, oldest, err)
-	}
-}
-
-// hasSnapshotWith reports whether the HSM has a snapshot that covers an entry.
-func (p *process) hasSnapshotWith(index uint64) bool {
-	files, _ := filepath.Glob(filepath.Join(p.config.Dir, "raft-*", "snapshots", "*[0-9]")) // the pattern is valid
-	return slices.ContainsFunc(files, func(name string) bool {
-		var term, last uint64
-		_, err := fmt.Sscanf(filepath.Base(name), "%d-%d-", &term, &last)
-		return err == nil && last >= index
-	})
 }

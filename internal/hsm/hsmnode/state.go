@@ -24,10 +24,9 @@ type state struct {
 	keys    *keyring
 	applied *signal // fires after every change
 	// opened, if set, is called without the lock for every session that the cluster opened.
-	opened   func(*hsmstate.OpenSession)
-	auditor  *auditor     // nil if nothing is recorded
-	logged   atomic.Int64 // bytes of the entries applied since the newest snapshot
-	inserted atomic.Bool  // one of those entries is an hsmstate.InsertKey
+	opened  func(*hsmstate.OpenSession)
+	auditor *auditor     // nil if nothing is recorded
+	logged  atomic.Int64 // bytes of the entries applied since the newest snapshot
 	// deleted is the index of the newest entry that may have deleted a key. After a restore it is that of the snapshot.
 	deleted atomic.Uint64
 	// digest caches the machine's digest. It is set with the read lock of mu, and cleared with the write lock.
@@ -54,9 +53,6 @@ func (s *state) Apply(entry *raft.Log) any {
 		panic(err)
 	}
 	s.logged.Add(int64(len(entry.Data)))
-	if _, ok := command.(*hsmstate.InsertKey); ok {
-		s.inserted.Store(true)
-	}
 	if expired(entry) {
 		s.noteRefusal(entry.Index, command)
 		s.skip(entry.Index)
@@ -164,7 +160,6 @@ func (s *state) Snapshot() (raft.FSMSnapshot, error) {
 		return nil, fmt.Errorf("hsmnode: encoding a snapshot: %w", err)
 	}
 	s.logged.Store(0)
-	s.inserted.Store(false)
 	return sealedSnapshot(s.keys.snapshot.seal(plain, nil)), nil
 }
 

@@ -71,15 +71,3 @@ var ErrUnknownOp = &Error{Code: CodeBadRequest, Detail: "unknown operation"}
 
 // ErrUnreadable is the refusal of a request that is malformed, or has a member that the HSM does not know.
 var ErrUnreadable = &Error{Code: CodeBadRequest, Detail: "malformed request"}
-
-// IsUnreadable reports whether err is ErrUnreadable.
-func IsUnreadable(err error) bool {
-	refusal, ok := errors.AsType[*Error](err)
-	return ok && *refusal == *ErrUnreadable
-}
-
-// IsUnknownOp reports whether err is ErrUnknownOp. HSMs of earlier releases reply so to newer operations, and go on running.
-func IsUnknownOp(err error) bool {
-	refusal, ok := errors.AsType[*Error](err)
-	return ok && *refusal == *ErrUnknownOp
-}

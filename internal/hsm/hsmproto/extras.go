@@ -4,7 +4,7 @@ import "bytes"
 
 // Extras are the attributes that few keys have, by name. In a request, an empty value removes one.
 //
-// HSMs and clients of 0.3.0 refuse messages with extras. So a Key has them only if FindKeysRequest.Extras asks for them.
+// A Key has them only if FindKeysRequest.Extras asks for them.
 type Extras map[string][]byte
 
 // Names of extras. HSMs enforce the templates, which are encoded with Marshal. They only store the others.

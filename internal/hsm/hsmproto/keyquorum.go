@@ -9,8 +9,8 @@ type KeyQuorum struct {
 	Use    int `cbor:"2,keyasint"`
 }
 
-// HasQuorum is true in Key.Attributes if the key has a quorum. Clients of 0.4.0 refuse Key.Quorum, so a reply has that only if the request
-// asks for it or sets it.
+// HasQuorum is true in Key.Attributes if the key has a quorum. A reply has Key.Quorum only if the
+// request asks for it or sets it.
 const HasQuorum = "has-quorum"
 
 // SignApprovedRequest signs with a key that has a quorum. The reply is a CryptReply. The token is spent even if the reply is lost.

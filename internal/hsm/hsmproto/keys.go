@@ -27,9 +27,8 @@ type GeneratePairRequest struct {
 	Private  NewKey   `cbor:"3,keyasint"`
 	Public   NewKey   `cbor:"4,keyasint"`
 	Lifetime Lifetime `cbor:"5,keyasint"`
-	// Ed25519 is no value of Curve, because an unknown curve ends an HSM of 0.3.0.
-	Ed25519 bool   `cbor:"6,keyasint,omitempty"`
-	MLDSA   string `cbor:"7,keyasint,omitempty"` // the parameter set, such as "ML-DSA-44"
+	Ed25519  bool     `cbor:"6,keyasint,omitempty"`
+	MLDSA    string   `cbor:"7,keyasint,omitempty"` // the parameter set, such as "ML-DSA-44"
 }
 
 // GenerateSecretRequest generates a secret key of any type.

@@ -11,10 +11,10 @@ const (
 	OpBackup
 	OpAuditLog
 	OpCreateShare
-	OpDigest   // see Conn.Digest
-	OpManifest // see Conn.Manifest and Conn.BackupManifest
+	OpDigest // see Conn.Digest
+	_        // retired
 	OpSetReadOnly
-	OpDetailedManifest // like OpManifest, whose replies lack the members that 0.4.0 would reject
+	OpManifest // see Conn.Manifest and Conn.BackupManifest
 	OpRemains
 )
 
@@ -54,7 +54,7 @@ type StatusReply struct {
 	WrongPasswords map[string]int `cbor:"15,keyasint,omitempty"`
 	// Progress is zero until the HSM has joined a group.
 	Progress Progress `cbor:"14,keyasint"`
-	// Release is the earliest release that can read the HSM's directory, as an hsmstate.Release.
+	// Release is no longer set.
 	Release int `cbor:"16,keyasint,omitempty" json:"-"`
 }
 

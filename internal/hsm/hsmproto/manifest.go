@@ -45,15 +45,6 @@ type ManifestKey struct {
 	Shared bool        `cbor:"8,keyasint,omitempty" json:"shared,omitempty"`
 }
 
-// WithoutDetails returns the manifest as 0.4.0 knows it.
-func (m *Manifest) WithoutDetails() Manifest {
-	plain := Manifest{Digest: m.Digest, Progress: m.Progress}
-	for _, k := range m.Keys {
-		plain.Keys = append(plain.Keys, ManifestKey{Hash: k.Hash, Owner: k.Owner, Class: k.Class, ID: k.ID, Label: k.Label})
-	}
-	return plain
-}
-
 // Covers reports whether m has all users and keys of other, with the same passwords and attributes. It is false if that is unknown.
 func (m *Manifest) Covers(other *Manifest) bool {
 	has := make(map[string]bool)
@@ -107,7 +98,7 @@ type ManifestReply struct {
 // Digest returns the manifest of a running HSM without its keys. It is cheap enough for polling: the HSM computes a digest once after each
 // change. c is a connection to ManagementPort.
 //
-// An HSM that has not replayed its log replies with CodeUnavailable. For HSMs of earlier releases, see IsUnknownOp.
+// An HSM that has not replayed its log replies with CodeUnavailable.
 func (c *Conn) Digest(ctx context.Context) (*Manifest, error) {
 	m := new(Manifest)
 	if err := c.Call(ctx, OpDigest, Empty{}, m); err != nil {
@@ -135,18 +126,10 @@ func (c *Conn) BackupManifest(ctx context.Context, sum []byte) (*Manifest, error
 }
 
 func (c *Conn) readManifest(ctx context.Context, q ManifestRequest) (*Manifest, error) {
-	m, err := c.readPages(ctx, OpDetailedManifest, q)
-	if IsUnknownOp(err) {
-		return c.readPages(ctx, OpManifest, q)
-	}
-	return m, err
-}
-
-func (c *Conn) readPages(ctx context.Context, op Op, q ManifestRequest) (*Manifest, error) {
 	var keys []ManifestKey
 	for {
 		var reply ManifestReply
-		if err := c.Call(ctx, op, q, &reply); err != nil {
+		if err := c.Call(ctx, OpManifest, q, &reply); err != nil {
 			return nil, err
 		}
 		if keys = append(keys, reply.Page.Keys...); len(keys) >= reply.Total {

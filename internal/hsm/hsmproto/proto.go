@@ -183,7 +183,7 @@ type LoginRequest struct {
 	// Signature is that of the connection's challenge, for a user with MFA.
 	Signature []byte `cbor:"8,keyasint,omitempty"`
 	// KeepLastAttempt makes the login fail with CodeLastAttempt if a wrong password would lock the
-	// user. HSMs of earlier releases reply with ErrUnreadable.
+	// user.
 	KeepLastAttempt bool `cbor:"9,keyasint,omitempty"`
 }
 

@@ -16,14 +16,6 @@ type Approval struct {
 	Now int64 `cbor:"16,keyasint"`
 }
 
-// needs returns the release that a command with this member needs.
-func (a *Approval) needs() Release {
-	if a == nil {
-		return Release03
-	}
-	return Release05
-}
-
 // demand describes the approval that a command needs.
 type demand struct {
 	service   hsmproto.Service

@@ -26,8 +26,6 @@ type RegisterKey struct {
 	Approval  *Approval `cbor:"5,keyasint,omitempty"`
 }
 
-func (*RegisterKey) needs() Release { return Release05 }
-
 func (c *RegisterKey) check(m *Machine) *hsmproto.Error {
 	s, err := m.session(c.Session)
 	if err != nil {

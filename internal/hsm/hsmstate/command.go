@@ -117,8 +117,7 @@ type GenerateKey struct {
 	Imported bool `cbor:"10,keyasint,omitempty"`
 }
 
-// AddKeys adds keys that belong together, such as a pair: all of them, or none. GenerateKey remains the command for AES keys of the cluster,
-// so that HSMs of earlier releases understand it.
+// AddKeys adds keys that belong together, such as a pair: all of them, or none.
 type AddKeys struct {
 	Session string   `cbor:"1,keyasint"`
 	Keys    []NewKey `cbor:"2,keyasint"`
@@ -150,7 +149,7 @@ type NewKey struct {
 }
 
 // InsertKey adds a key that Machine.Export has returned in a clone of the cluster, unless its owner has it. Session must be an admin's or the
-// owner's. HSMs of earlier releases do not know this command, but they can read the snapshots after it.
+// owner's.
 type InsertKey struct {
 	Session string `cbor:"1,keyasint"`
 	Record  []byte `cbor:"2,keyasint"`

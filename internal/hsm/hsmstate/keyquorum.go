@@ -159,8 +159,6 @@ func (m *Machine) checkKeyApproval(session string, a *Approval, k *key, service 
 	return m.checkApproval(session, a, keyDemand(k, service))
 }
 
-func (c *UseKeys) needs() Release { return Release05 }
-
 func (c *UseKeys) check(m *Machine) *hsmproto.Error {
 	for _, use := range c.Uses {
 		k, _, err := m.usable(c.Session, nil, use.Reference)

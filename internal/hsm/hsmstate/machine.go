@@ -59,7 +59,6 @@ type Machine struct {
 	identity  identity
 	mtls      *hsmproto.MTLSReply
 	epoch     uint64 // epoch of the newest membership that a leader has applied
-	release   Release
 	quorum    quorum
 	tokens    []*token             // oldest first
 	approvers []hsmproto.UserReply // of the current command
@@ -123,7 +122,6 @@ func (m *Machine) Apply(c Command) Result {
 		return Result{Refusal: err}
 	}
 	r := c.apply(m)
-	m.release = max(m.release, Needs(c)) // also after a refusal for too few HSMs: the command is in the log
 	r.Approvers, m.approvers = m.approvers, nil
 	if m.ended {
 		m.ended = false

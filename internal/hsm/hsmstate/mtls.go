@@ -31,8 +31,6 @@ type MTLSChange struct {
 	Approval *Approval `cbor:"3,keyasint,omitempty"`
 }
 
-func (*MTLSChange) needs() Release { return Release05 }
-
 // checkWith adds the shared conditions to a command's own refusal, which may be nil.
 func (c *MTLSChange) checkWith(m *Machine, own *hsmproto.Error) *hsmproto.Error {
 	switch err := m.authorize(c.Session, hsmproto.RoleAdmin); {

@@ -83,8 +83,6 @@ type SetQuorum struct {
 	Approval *Approval        `cbor:"4,keyasint,omitempty"`
 }
 
-func (*SetQuorum) needs() Release { return Release05 }
-
 func (c *SetQuorum) check(m *Machine) *hsmproto.Error {
 	if err := m.authorize(c.Session, hsmproto.RoleAdmin); err != nil {
 		return err
@@ -118,8 +116,6 @@ type SetTimeouts struct {
 	Session  string            `cbor:"1,keyasint"`
 	Timeouts hsmproto.Timeouts `cbor:"2,keyasint"`
 }
-
-func (*SetTimeouts) needs() Release { return Release05 }
 
 func (c *SetTimeouts) check(m *Machine) *hsmproto.Error {
 	if err := m.authorize(c.Session, hsmproto.RoleAdmin); err != nil {

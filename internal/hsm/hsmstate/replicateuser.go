@@ -48,8 +48,6 @@ func parseUser(record []byte) (*user, *hsmproto.Error) {
 	return u, nil
 }
 
-func (*InsertUser) needs() Release { return Release05 }
-
 func (c *InsertUser) check(m *Machine) *hsmproto.Error {
 	if err := m.authorize(c.Session, hsmproto.RoleAdmin); err != nil {
 		return err

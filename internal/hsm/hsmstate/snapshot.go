@@ -25,8 +25,8 @@ type state struct {
 	Epoch     uint64              `cbor:"8,keyasint"`
 	Format    uint64              `cbor:"9,keyasint"`
 	Deletion  uint64              `cbor:"10,keyasint,omitempty"`
-	Extended  bool                `cbor:"11,keyasint,omitempty"` // HSMs of 0.3.0 refuse this member
-	Release   Release             `cbor:"12,keyasint,omitempty"` // HSMs of 0.4.0 refuse this member
+	Extended  bool                `cbor:"11,keyasint,omitempty"` // see markContents
+	Release   uint8               `cbor:"12,keyasint,omitempty"` // likewise
 	MTLS      *hsmproto.MTLSReply `cbor:"20,keyasint,omitempty"`
 	Quorum    quorum              `cbor:"13,keyasint,omitzero"`
 	Tokens    []*token            `cbor:"14,keyasint,omitempty"`
@@ -59,7 +59,7 @@ func (m *Machine) lasting() state {
 	s := m.state()
 	s.Sessions, s.Tokens, s.Epoch = nil, nil, 0
 	s.Keys = slices.DeleteFunc(s.Keys, func(k *key) bool { return len(k.Client) > 0 })
-	s.setRelease(s.needs())
+	s.markContents()
 	for i, u := range s.Users {
 		unlocked := *u
 		unlocked.Failures = nil
@@ -77,8 +77,10 @@ func (m *Machine) state() state {
 		Keys:    make([]*key, len(m.order)),
 		Created: m.created, Reference: m.reference, Identity: m.identity, Version: m.version, Epoch: m.epoch,
 		Deletion: m.deletion, MTLS: m.mtls, Quorum: m.quorum, Tokens: m.tokens,
+
+		// Without these, an HSM of 0.11.0 rejects some commands while another HSM is absent.
+		Extended: true, Release: markedRelease,
 	}
-	s.setRelease(m.release)
 	for i, reference := range m.order {
 		s.Keys[i] = m.keys[reference]
 	}
@@ -97,7 +99,7 @@ func Restore(snapshot []byte) (*Machine, error) {
 	}
 	m := empty()
 	m.created, m.reference, m.identity, m.version, m.epoch = s.Created, s.Reference, s.Identity, s.Version, s.Epoch
-	m.deletion, m.release = s.Deletion, s.release()
+	m.deletion = s.Deletion
 	m.quorum, m.tokens = s.Quorum, s.Tokens
 	if slices.Contains(s.Tokens, nil) || !m.loadUsers(s.Users) || !m.loadSessions(s.Sessions) || !m.loadKeys(s.Keys) || !m.loadMTLS(s.MTLS) {
 		return nil, errBadSnapshot

@@ -64,8 +64,6 @@ type GenerateToken struct {
 	Lasting bool             `cbor:"7,keyasint,omitempty"`
 }
 
-func (*GenerateToken) needs() Release { return Release05 }
-
 func (c *GenerateToken) check(m *Machine) *hsmproto.Error {
 	s, err := m.session(c.Session)
 	switch {
@@ -157,8 +155,6 @@ type DeleteTokens struct {
 	Session string `cbor:"1,keyasint"`
 	All     bool   `cbor:"2,keyasint,omitempty"`
 }
-
-func (*DeleteTokens) needs() Release { return Release05 }
 
 func (c *DeleteTokens) check(m *Machine) *hsmproto.Error {
 	if c.All {

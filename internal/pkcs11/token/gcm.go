@@ -72,9 +72,6 @@ func (s *slot) withIssuedIV(ctx context.Context, q hsmproto.CryptRequest) (opera
 		return nil, err
 	}
 	iv, err := hsms.IssueIV(ctx, q.Reference)
-	if hsmproto.IsUnknownOp(err) {
-		return nil, fmt.Errorf("%w: the HSMs run an earlier release, which cannot issue an IV; upgrade their hosts", ck.CKR_MECHANISM_INVALID)
-	}
 	if err != nil {
 		return nil, aboutKey(q.Reference, s.failure(useErrors, err))
 	}

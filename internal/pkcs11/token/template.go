@@ -88,7 +88,7 @@ func (t *template) addExtra(name string, a *ck.Attribute) (err error) {
 	return err
 }
 
-// removeEmpty makes the template remove those extras of k that it has without a value. HSMs of 0.3.0 never see the others.
+// removeEmpty makes the template remove those extras of k that it has without a value.
 func (t *template) removeEmpty(k *hsmproto.Key) {
 	for _, name := range t.empty {
 		if k.Extras[name] != nil && t.names.Extras[name] == nil {

@@ -340,7 +340,7 @@ type Fleet interface {
 	SetMembers(ctx context.Context, hsmID string, r hsmproto.SetMembersRequest) error
 	TakeOver(ctx context.Context, hsmID string, r hsmproto.TakeOverRequest) error
 	// FollowClosing makes an HSM read-only if the installation is closed, and writable if it is open. Even after an error, an HSM that its
-	// machine starts later follows. It returns errors.ErrUnsupported for a machine of an earlier release.
+	// machine starts later follows.
 	FollowClosing(ctx context.Context, hsmID string) error
 
 	// Backup makes a backup on an HSM and stores the result as b's contents (StoreContents), with its manifest.

@@ -2,7 +2,6 @@ package cloudhsm
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"keyward/internal/base/delay"
@@ -21,11 +20,6 @@ func (s *Service) onLiveHsm(ctx context.Context, c *Cluster, f func(hsmID string
 		if err = f(h.ID); err == nil {
 			return nil
 		}
-	}
-
-	if errors.Is(err, errors.ErrUnsupported) {
-		return fault.New("ConflictException",
-			"The HSMs of cluster %s run an earlier release: upgrade their hosts first.", c.ID)
 	}
 	return err
 }

@@ -1,7 +1,7 @@
 package cloudhsm_test
 
 import (
-	"strings"
+	"errors"
 	"testing"
 	"time"
 
@@ -26,9 +26,9 @@ func (p *plane) justStarted() *cloudhsm.Cluster {
 func TestNewNodeAsksUnseenHSMs(t *testing.T) {
 	p := newPlane(t, cloudhsm.Quotas{})
 
-	// The fake HSM answers like one of an earlier release.
+	// The fake HSM has no manifest.
 	_, err := p.service.CompareWithFile(t.Context(), p.justStarted(), nil, nil)
-	if err == nil || !strings.Contains(err.Error(), "earlier release") {
+	if !errors.Is(err, errors.ErrUnsupported) {
 		t.Errorf("the HSM was not asked: %v", err)
 	}
 }
@@ -37,8 +37,7 @@ func TestClosingWaitsForUnseenHSMs(t *testing.T) {
 	p := newPlane(t, cloudhsm.Quotas{})
 	id := p.justStarted().Hsms[0].ID
 
-	_, err := p.service.FollowClosing(t.Context())
-	p.must(err)
+	p.must(p.service.FollowClosing(t.Context()))
 	if !p.fleet.Health(id).Live {
 		t.Error("FollowClosing returned before it could reach the HSM")
 	}

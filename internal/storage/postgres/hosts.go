@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 
 	"keyward/internal/base/fault"
-	"keyward/internal/hsm/addressbook"
 	"keyward/internal/services/cloudhsm/hosts"
 	"keyward/internal/storage/sqlstore"
 )
@@ -84,12 +83,11 @@ func (s hostStore) readClientKeys(ctx context.Context, state *hosts.State) error
 		if err := rows.Scan(&node, &key, &proof); err != nil {
 			return err
 		}
-		if key == addressbook.NoClientKey || s.db.HasProof("node", node, proof, "client key", node, key) { // NoClientKey admits no client
+		if s.db.HasProof("node", node, proof, "client key", node, key) {
 			state.ClientKeys = append(state.ClientKeys, key)
 		}
 		return nil
-	}, `SELECT id, coalesce(client_key, ?), proof FROM node
-		WHERE client_key IS NOT NULL OR seal IS DISTINCT FROM 0 AND seen > clock_timestamp() - interval '20 s' ORDER BY client_key`, addressbook.NoClientKey)
+	}, `SELECT id, client_key, proof FROM node WHERE client_key IS NOT NULL ORDER BY client_key`)
 }
 
 func (s hostStore) readReports(ctx context.Context, state *hosts.State) error {

@@ -25,13 +25,9 @@ func (f *Fleet) Digest(ctx context.Context, hsmID string) (string, error) {
 	return m.Digest, err
 }
 
-// Remains reports whether an HSM's files may have deleted keys. With purge, the HSM first tries to remove them. It returns
-// errors.ErrUnsupported for an HSM of 0.4.0, which never does.
+// Remains reports whether an HSM's files may have deleted keys. With purge, the HSM first tries to remove them.
 func (f *Fleet) Remains(ctx context.Context, hsmID string, purge bool) (r hsmproto.Remains, err error) {
 	err = f.call(ctx, hsmID, hsmproto.OpRemains, hsmproto.RemainsRequest{Purge: purge}, &r)
-	if hsmproto.IsUnknownOp(err) {
-		err = fmt.Errorf("the HSM has an earlier release: %w", errors.ErrUnsupported)
-	}
 	return r, err
 }
 

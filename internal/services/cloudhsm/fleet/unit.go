@@ -281,7 +281,7 @@ func (u *unit) trust() *tls.Config {
 		Certificates:       []tls.Certificate{u.fleet.controlPlane},
 		InsecureSkipVerify: true, // VerifyConnection checks; the certificate names a node, not a host
 		VerifyConnection: func(state tls.ConnectionState) error {
-			if state.NegotiatedProtocol == "" { // HSMs of earlier versions ignore the protocol
+			if state.NegotiatedProtocol == "" { // a server may ignore the protocol
 				return errors.New("fleet: the HSM belongs to another installation")
 			}
 			leaf := state.PeerCertificates[0]

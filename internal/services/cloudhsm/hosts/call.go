@@ -83,9 +83,6 @@ type reply struct {
 	Body      json.RawMessage `json:",omitempty"`
 }
 
-// earlierRelease begins the reply to an unknown method, in all versions of the program.
-const earlierRelease = "this machine has an earlier release, which cannot do "
-
 // errAway is returned for requests to machines that do not answer.
 var errAway = errors.New("the HSM's machine does not answer")
 
@@ -126,8 +123,6 @@ func (f *Fleet) callMachine(ctx context.Context, host, hsmID, method string, in,
 		return fmt.Errorf("waiting for an HSM's machine: %w", err)
 	case answer.BadBackup:
 		return &cloudhsm.BadBackup{Reason: answer.Error}
-	case answer.Error == earlierRelease+method:
-		return fmt.Errorf("%s: %w", answer.Error, errors.ErrUnsupported)
 	case answer.Error != "":
 		return errors.New(answer.Error)
 	case out != nil:

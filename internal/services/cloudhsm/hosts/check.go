@@ -29,7 +29,7 @@ const (
 )
 
 // Check tests until ctx ends whether this machine has its address and reaches the HSMs of the others, and stores the result. It only opens
-// TCP connections. The kernel accepts these, so a busy machine passes, and so does one with an earlier release.
+// TCP connections. The kernel accepts these, so a busy machine passes.
 func (f *Fleet) Check(ctx context.Context, self Machine) {
 	tick := time.NewTicker(checkInterval)
 	defer tick.Stop()

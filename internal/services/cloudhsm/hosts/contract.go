@@ -54,7 +54,7 @@ type Checked struct {
 	AddressGone bool `json:"addressGone,omitempty"`
 	// Unreached says why connections to other machines fail, by their Machine.Node.
 	Unreached map[string]string `json:"unreached,omitempty"`
-	// Closed lists the ports of other machines' HSMs to which connections fail. Nodes of release 0.4.0 list none.
+	// Closed lists the ports of other machines' HSMs to which connections fail.
 	Closed []Port `json:"closed,omitempty"`
 }
 
@@ -76,7 +76,7 @@ type State struct {
 	CorruptedPlaces []fault.Record
 	// OwnBeat is the beat of the node that has read the state, whether or not it is a machine.
 	OwnBeat int64
-	// ClientKeys are the fingerprints with which HSMs recognise the nodes (addressbook.Book.ClientKey or NoClientKey), sorted.
+	// ClientKeys are the fingerprints with which HSMs recognise the nodes (addressbook.Book.ClientKey), sorted.
 	ClientKeys []string
 }
 
@@ -87,8 +87,7 @@ type Request struct {
 	HsmID  string
 	Method string
 	Body   []byte // JSON
-	// Recipient is the Machine.Node that may execute the request. Sender is another such ID, and uses each Number once. Nodes of release
-	// 0.5.0 set none of them.
+	// Recipient is the Machine.Node that may execute the request. Sender is another such ID, and uses each Number once.
 	Recipient, Sender string
 	Number            int64
 }

@@ -109,7 +109,7 @@ func (v *view) unreached(caller, target *Machine) string {
 	return v.checked(caller).Unreached[target.Node]
 }
 
-// checked returns the result of the check by a machine's present node. Nodes of release 0.3.0 check nothing.
+// checked returns the result of the check by a machine's present node.
 func (v *view) checked(m *Machine) Checked {
 	for _, c := range v.state.Checks {
 		if c.Host == m.ID && c.Node == m.Node {

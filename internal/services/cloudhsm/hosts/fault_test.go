@@ -46,7 +46,7 @@ func TestFault(t *testing.T) {
 		{"one path", "ac", nil, "c blocked"},
 		{"two firewalls", "ab cb ac bc", nil, "b blocked, c blocked"},
 		{"three firewalls", "ab ac ba bc ca cb", nil, "a blocked, b blocked, c blocked"},
-		{"the others have release 0.3.0", "ca cb", func(s *State) { s.Checks = s.Checks[2:] }, "c blocked"},
+		{"the others have not checked yet", "ca cb", func(s *State) { s.Checks = s.Checks[2:] }, "c blocked"},
 		{"the machine is off", "ac bc ca cb", func(s *State) { s.Machines[2].Beat = -1 }, ""},
 		{"its node has restarted", "ac bc ca cb", func(s *State) { s.Machines[2].Node = "new" }, ""},
 		{"its address is gone", "ac bc ca cb", func(s *State) { s.Checks[2].AddressGone = true }, "c wrong-address"},

@@ -232,13 +232,13 @@ func (f *Fleet) Digest(ctx context.Context, hsmID string) (digest string, err er
 	return digest, err
 }
 
-// Remains is fleet.Fleet.Remains on the HSM's machine. It returns errors.ErrUnsupported if that has an earlier release.
+// Remains is fleet.Fleet.Remains on the HSM's machine.
 func (f *Fleet) Remains(ctx context.Context, hsmID string, purge bool) (r hsmproto.Remains, err error) {
 	err = f.call(ctx, hsmID, methodRemains, purge, &r)
 	return r, err
 }
 
-// Inspect implements cloudhsm.Fleet. It tries all machines, because some may have an earlier release or a full disk.
+// Inspect implements cloudhsm.Fleet. It tries all machines, because some may have a full disk.
 func (f *Fleet) Inspect(ctx context.Context, b *cloudhsm.Backup) error {
 	err := errors.New("no machine runs HSMs")
 	for _, host := range ids(f.view.Load()) {
@@ -252,7 +252,7 @@ func (f *Fleet) Inspect(ctx context.Context, b *cloudhsm.Backup) error {
 // Addresses implements operator.HSMs.
 func (f *Fleet) Addresses() *addressbook.Book { return f.addresses }
 
-// Strays implements operator.HSMs. It omits machines that do not answer, or have an earlier release.
+// Strays implements operator.HSMs. It omits machines that do not answer.
 func (f *Fleet) Strays(ctx context.Context) (all []cloudhsm.Stray, err error) {
 	for _, m := range f.Machines() {
 		var strays []cloudhsm.Stray
@@ -268,7 +268,7 @@ func (f *Fleet) Strays(ctx context.Context) (all []cloudhsm.Stray, err error) {
 	return all, ctx.Err()
 }
 
-// Directories implements operator.HSMs. A machine that does not answer, or has an earlier release, has one entry with the reason.
+// Directories implements operator.HSMs. A machine that does not answer has one entry with the reason.
 func (f *Fleet) Directories(ctx context.Context) (all []cloudhsm.HsmDirectory, err error) {
 	for _, m := range f.Machines() {
 		var listed []cloudhsm.HsmDirectory

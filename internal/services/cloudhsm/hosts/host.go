@@ -253,7 +253,7 @@ func (h *Host) do(ctx context.Context, r Request) (any, error) {
 	case methodAcceptLoss:
 		return nil, p.AcceptLoss(r.HsmID)
 	default:
-		return nil, errors.New(earlierRelease + r.Method)
+		return nil, errors.New("this machine has an earlier release, which cannot do " + r.Method)
 	}
 }
 
