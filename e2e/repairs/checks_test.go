@@ -176,10 +176,10 @@ func TestExternalStoreIsTested(t *testing.T) {
 	s.refuse(connect())
 }
 
-// TestEarlierServer runs this version's commands against 0.8.0, as during a rolling upgrade.
+// TestEarlierServer runs this version's commands against the last release, as during a rolling upgrade.
 func TestEarlierServer(t *testing.T) {
 	t.Parallel()
-	s := newSmallSite(t, keywardtest.Options{Binary: keywardtest.BinaryOfCommit(t, "c079bb5e")})
+	s := newSmallSite(t, keywardtest.Options{Binary: keywardtest.BinaryOfCommit(t, keywardtest.LastRelease)})
 
 	s.expectNoLoss(s.succeed(asKmsuser("key delete --filter "+s.referenceFilter(s.newKey(false)))), true)
 

@@ -81,8 +81,7 @@ func (c *Changes) Close() { c.closing.Do(func() { close(c.stop) }) }
 
 // message is what browsers get. A browser whose first request is younger than Quiet has missed no change.
 type message struct {
-	N       int64          `json:"n"`       // all changes since the start, for open pages of earlier releases
-	Changes map[Kind]int64 `json:"changes"` // N by kind
+	Changes map[Kind]int64 `json:"changes"` // since the start
 	Now     int64          `json:"now"`     // the installation's time, in milliseconds since 1970
 	Quiet   int64          `json:"quiet"`   // milliseconds since the last change
 }
@@ -92,9 +91,6 @@ func (c *Changes) newest() (message, <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	m := message{Changes: maps.Clone(c.counts), Now: c.now().UnixMilli(), Quiet: time.Since(c.last).Milliseconds()}
-	for _, n := range m.Changes {
-		m.N += n
-	}
 	return m, c.next
 }
 

@@ -131,23 +131,23 @@ func TestChanges(t *testing.T) {
 		}
 		return "the end"
 	}
-	want := func(n int, changes string, earliest time.Time) {
+	want := func(changes string, earliest time.Time) {
 		t.Helper()
 		var now, quiet int64
 		line := next()
-		_, err := fmt.Sscanf(line, fmt.Sprintf(`data: {"n":%d,"changes":%s`, n, changes)+`,"now":%d,"quiet":%d}`, &now, &quiet)
+		_, err := fmt.Sscanf(line, `data: {"changes":`+changes+`,"now":%d,"quiet":%d}`, &now, &quiet)
 		if err != nil || now != 1797661270254 || quiet < 0 || quiet > time.Since(earliest).Milliseconds() {
 			t.Errorf("the message after %s: %s", changes, line)
 		}
 	}
-	want(1, `{"keys":1}`, began)
+	want(`{"keys":1}`, began)
 	<-time.After(2 * readTimeout) // the server's limit for reading a request does not end the stream
 	if m, _ := changes.newest(); m.Quiet < (2 * readTimeout).Milliseconds() {
 		t.Errorf("the last change was %d ms ago", m.Quiet)
 	}
 	began = time.Now()
 	changes.Note(Network)
-	want(2, `{"keys":1,"network":1}`, began)
+	want(`{"keys":1,"network":1}`, began)
 	changes.Close()
 	if got := next(); got != "the end" {
 		t.Errorf("after Close: %s", got)

@@ -34,7 +34,7 @@ type Process struct {
 	Setup
 	// NewSealFlag is the flag of `keyward admin seal add` that adds the process's seal anew, or nil.
 	NewSealFlag []string `json:"newSealFlag,omitempty"`
-	// SealFlags are the process's flags for its seal. Releases up to 0.6.0 report none.
+	// SealFlags are the process's flags for its seal.
 	SealFlags []string `json:"sealFlags,omitempty"`
 	// CertificateEnd is zero without TLS. From CertificateDue on, somebody must renew the certificate.
 	CertificateEnd time.Time `json:"certificateEnd,omitzero"`
@@ -341,7 +341,6 @@ func (c Check) Sentence() string {
 }
 
 // Warning returns the check as one of Report.Warnings, for programs that do not show checks.
-// Do not reword it: doctors up to 0.7.0 compare it with the server's warnings to omit duplicates.
 func (c Check) Warning() string {
 	return strings.TrimSuffix(c.Sentence(), ".") + ". Run keyward doctor for the repair steps."
 }

@@ -126,9 +126,6 @@ func remark(name, text string) Check {
 	return Check{Name: name, State: StateUnknown, Optional: true, Label: LabelRemark, Text: text}
 }
 
-// lacksTLS also recognizes the check of a 0.6.0 server, which has no Code.
-func (c Check) lacksTLS() bool { return c.Code == CodeNoTLS || c.Text == "The endpoint has no TLS." }
-
 // checkSetup returns the checks of one process.
 func (f InstallationFacts) checkSetup(p Process) (all []Check) {
 	if p.Dev {

@@ -180,7 +180,7 @@ func (s ServiceFacts) repair(c Check) []Step {
 	sealInUse := c.Name == CheckSeal && len(c.Repair) > 1 // a leftover file only needs to be moved
 
 	switch {
-	case c.lacksTLS() && s.HasConfig && !s.Node:
+	case c.Code == CodeNoTLS && s.HasConfig && !s.Node:
 		return []Step{{
 			Purpose: "Enable TLS with the installation's own CA.",
 			Cost:    "This restarts keyward. After the restart, clients need the new URL and certificate.",
@@ -200,7 +200,7 @@ func (s ServiceFacts) repair(c Check) []Step {
 		}}
 	case s.Node:
 		return withoutDatabase(c.Repair)
-	case needsBackup, sealInUse, c.Name == CheckSpare, c.lacksTLS():
+	case needsBackup, sealInUse, c.Name == CheckSpare, c.Code == CodeNoTLS:
 		return []Step{runSetup}
 	case c.Name == CheckPeople && (s.OwnerSession || slices.ContainsFunc(c.Repair, isHandOver)):
 		manual := slices.DeleteFunc(slices.Clone(c.Repair), func(step Step) bool { return step.Command != "" })
@@ -216,8 +216,7 @@ func (s ServiceFacts) repair(c Check) []Step {
 	}
 }
 
-// isHandOver ignores the command's name, because earlier servers send its alias.
-func isHandOver(step Step) bool { return strings.Contains(step.Command, " NAME --to NAME.env") }
+func isHandOver(step Step) bool { return strings.Contains(step.Command, "admin transfer-admin ") }
 
 // withoutDatabase lets commands find the node's database, whose URL a root shell does not have.
 func withoutDatabase(steps []Step) []Step {

@@ -57,7 +57,7 @@ type EndContinuousBackupInput struct {
 	Run    *string
 	Number *int64
 	// File is an s3:// URL, or an absolute path on the host Machine. Records is the fingerprint of
-	// the file's database. Releases up to 0.8.0 send none of these.
+	// the file's database.
 	File, Machine, Records *string
 	Size                   *int64
 }

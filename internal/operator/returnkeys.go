@@ -66,7 +66,7 @@ type ReturnKeysOutput struct {
 	// HsmLoginFailed means that the password must not be sent again, because that would lock the admin.
 	HsmLoginFailed bool
 	// AuditLogSince is when the audit log begins. Earlier deletions, rotations and revocations are
-	// unknown. 0.10.0 does not report it.
+	// unknown.
 	AuditLogSince *time.Time
 }
 

@@ -92,20 +92,19 @@ type BeginBackupInput struct {
 	S3Config *string
 	// Damage describes the records that the backup could not open, and DamagedKeys has the ARNs of the keys among them, separated by spaces.
 	// With them, Place is the newest complete file.
-	// They are not in EndBackupInput, because earlier releases would ignore them and count the file as the last backup.
 	Damage, DamagedKeys *string
 }
 
 // BeginBackupOutput confirms the input.
 type BeginBackupOutput struct {
-	FileId *string // releases before 0.4.0 have no list, and return none
+	FileId *string
 	// HsmsClosed is true after Close. Without it, the command of 0.11.0 prints a warning.
 	HsmsClosed *bool
 	// Journals has, after Close, the outage directories of nodes that have ended and may have left events there.
 	Journals []string `json:",omitempty"`
 	// Unpacked is true if the newest events could not be packed into the database. With Close, the call fails instead.
 	Unpacked *bool `json:",omitempty"`
-	// Settings are the server's flags, without secrets. Releases up to 0.6.0 return none.
+	// Settings are the server's flags, without secrets.
 	Settings map[string][]string
 }
 
@@ -138,7 +137,7 @@ type EndBackupInput struct {
 	Versioned     *bool   // its bucket has versioning
 	// RemovedFiles has the FileId of each file that the backup has replaced or removed, separated by spaces.
 	RemovedFiles *string
-	// FileId is that of BeginBackupInput. Releases up to 0.7.0 send none.
+	// FileId is that of BeginBackupInput.
 	FileId *string
 	// These are as in EndContinuousBackupInput.
 	File, Machine, Records *string

@@ -92,10 +92,10 @@ func (s *Seeder) checkUser(ctx context.Context, u *User) error {
 func (s *Seeder) compareAccessKey(ctx context.Context, k AccessKey) (owner string, wrongSecret bool, err error) {
 	var out operator.CheckAccessKeyOutput
 	err = s.operator("").Call(ctx, "CheckAccessKey", &operator.CheckAccessKeyInput{AccessKeyId: &k.ID, Proof: identity.Proof(k.ID, k.Secret)}, &out)
-	if !isCode(err, "AccessDeniedException", "UnknownOperationException") {
+	if !isCode(err, "AccessDeniedException") {
 		return aws.ToString(out.OwnerArn), out.OwnerArn != nil && !aws.ToBool(out.Matches), err
 	}
-	// Version 0.4.0 and policies written for it lack the operation. A request signed with the key needs no permission, but it counts
+	// The caller's policy may lack the operation. A request signed with the key needs no permission, but it counts
 	// as a use of the key, or makes the installation warn of a wrong key.
 	c := s.config
 	c.Credentials = credentials.NewStaticCredentialsProvider(k.ID, string(k.Secret.Expose()), "")

@@ -14,7 +14,7 @@ const (
 	CauseOther         = "other"
 )
 
-// These reasons must contain "the database", which the doctor of 0.6.0 searches for.
+// Reasons for a failed health check that concern the database.
 const (
 	databaseDown       = "the database does not answer"
 	waitingForDatabase = "this node is starting and is waiting for the database"

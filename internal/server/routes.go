@@ -157,7 +157,7 @@ func (i *core) pingDatabase(ctx context.Context, fresh bool) error {
 	}
 }
 
-// hsmReadiness answers /readyz/hsms. With the parameter "own", which 0.9.0 ignores, a host whose HSMs
+// hsmReadiness answers /readyz/hsms. With the parameter "own", a host whose HSMs
 // have joined reports only faults that the other hosts do not share.
 func (i *core) hsmReadiness() http.HandlerFunc {
 	strict := readiness(inTurn(i.whyHSMsNotReady))

@@ -67,7 +67,7 @@ declare global {
         ]
         ExplainRefusal: [{ AuthorizationId: string }, { ActionName: string; Resource: string; Reasons: RefusalReason[] }]
         ExplainPermission: [{ PrincipalArn: string; ActionName: string; KeyId?: string; EncryptionContext?: Record<string, string> }, { Allowed: boolean; By?: string }]
-        GetActivity: [{}, { Days: DayOfActivity[]; CountedSince: Date; Time: Date; Minutes?: MinuteOfActivity[]; Failures?: Failures; UncountedTime?: Date }]
+        GetActivity: [{}, { Days: DayOfActivity[]; CountedSince: Date; Time: Date; Minutes: MinuteOfActivity[]; Failures?: Failures; UncountedTime?: Date }]
         DescribeInstallation: [{}, { LastBackupTime?: Date; BackedUpElsewhere: boolean; BackupOverdue: boolean; Temporary?: boolean; HasNodes: boolean; Machines: Machine[]; Exposure?: { Keys: number; SinceTime?: Date; ChangesSinceTime?: Date; Continuous: boolean; Behind: boolean; FileMissing: boolean; FileConfirmed: boolean; DelaySeconds: number } }]
         ListSeals: [{}, { Seals: Seal[]; Risk?: string; Secret: number; Rotating: boolean; RotationTime?: Date; Problem?: string; HasNodes: boolean }]
         GetKeyUse: [{ KeyId: string; Since?: Date; Until?: Date }, { Uses: DayOfUse[]; CountedSince: Date }]

@@ -149,15 +149,9 @@ func (c *signInUnblock) Run(ctx context.Context, env target.Env) error {
 	return err
 }
 
-// revokedPeople calls ListRevokedPeople. Releases up to 0.4.0 have none, and do not know the operation.
 func revokedPeople(ctx context.Context, i *target.Connection) (out operator.ListRevokedPeopleOutput, err error) {
-	switch err := i.Call(ctx, "ListRevokedPeople", &operator.ListRevokedPeopleInput{}, &out); {
-	case isRefusal(err, "UnknownOperationException"):
-		out.EarlierNodes = new(true)
-	case err != nil:
-		return out, i.Explain("listing revoked users", "ListRevokedPeople", err)
-	}
-	return out, nil
+	err = i.Perform(ctx, "listing revoked users", "ListRevokedPeople", &operator.ListRevokedPeopleInput{}, &out)
+	return out, err
 }
 
 // listRevoked prints the revoked people.

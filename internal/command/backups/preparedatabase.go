@@ -93,7 +93,7 @@ type chartRestore struct {
 	Done  bool   `help:"The chart has already carried out this request." env:"KEYWARD_RESTORE_DONE"`
 	Nodes string `help:"The port and the DNS name of all nodes." required:"" placeholder:"ADDR"`
 
-	// The chart sets these through variables, which a pinned image of 0.9.0 ignores.
+	// The chart sets these through variables.
 	Request string `help:"Identifies this request." env:"KEYWARD_RESTORE_REQUEST"`
 	History string `help:"Look for earlier uses of the request in these backups." env:"KEYWARD_RESTORE_HISTORY"`
 }

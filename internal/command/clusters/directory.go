@@ -106,7 +106,7 @@ func Listeners(ctx context.Context, installation aws.Config) (entries []addressb
 		entries = append(entries, addressbook.Entry{
 			HsmID: aws.ToString(h.HsmId), ClusterID: aws.ToString(h.ClusterId), IP: aws.ToString(h.EniIp),
 			Listens:    map[int]string{hsmproto.ClientPort: aws.ToString(h.Address)},
-			Supervisor: cmp.Or(aws.ToString(h.Supervisor), common), // earlier releases have only the common one
+			Supervisor: aws.ToString(h.Supervisor),
 		})
 	}
 	return entries, common, nil

@@ -31,14 +31,14 @@ const (
 	warningsTimeout = 5 * time.Second // warnings are less important than the rest of the report
 )
 
-// examineInstallation returns the checks and the other dangers of an installation of keyward. AWS has neither, earlier releases have no checks,
+// examineInstallation returns the checks and the other dangers of an installation of keyward. AWS has neither,
 // and users may lack the permissions.
 func (c *Command) examineInstallation(ctx context.Context, account aws.Config) (checks []diagnosis.Check, warnings []string) {
 	checks, warnings = c.askInstallation(ctx, account)
 	if c.Production && !slices.ContainsFunc(checks, func(c diagnosis.Check) bool { return c.Name == diagnosis.CheckByHand }) {
 		checks = append(checks, diagnosis.Check{
 			Name: diagnosis.CheckMode, State: diagnosis.StateUnknown,
-			Text: "--production requires a keyward server of this version, " +
+			Text: "--production requires a keyward server, " +
 				"and the keyward:CheckInstallation permission in the management account",
 		})
 	}
@@ -78,17 +78,7 @@ func (c *Command) askInstallation(ctx context.Context, account aws.Config) (chec
 			listed.Warnings[n] = strings.ReplaceAll(warning, operator.UnknownAddress, address)
 		}
 	}
-	return checked.Checks, withoutLegacyDuplicates(listed.Warnings, checked.Checks)
-}
-
-// withoutLegacyDuplicates is for servers up to 0.7.0, which ignore OmitChecks and repeat the text of
-// each failing check in a warning.
-func withoutLegacyDuplicates(warnings []string, checks []diagnosis.Check) []string {
-	return slices.DeleteFunc(warnings, func(warning string) bool {
-		return slices.ContainsFunc(checks, func(c diagnosis.Check) bool {
-			return c.State == diagnosis.StateAtRisk && strings.HasPrefix(warning, strings.TrimSuffix(c.Sentence(), "."))
-		})
-	})
+	return checked.Checks, listed.Warnings
 }
 
 // requireDatabase returns an error, and a report with its check, if the node at the endpoint cannot use its database. Calls would fail only after
@@ -115,7 +105,7 @@ func requireDatabase(ctx context.Context, account aws.Config) (diagnosis.Report,
 // checkDisk reports whether a full disk has failed a call. It makes no further call, because none could be recorded. It learns the callers
 // only if the user may read the data directory.
 func checkDisk(ctx context.Context, account aws.Config, failure error) (diagnosis.Check, bool) {
-	if account.BaseEndpoint == nil || internalCause(ctx, *account.BaseEndpoint, failure) != server.CauseDiskFull {
+	if account.BaseEndpoint == nil || internalCause(failure) != server.CauseDiskFull {
 		return diagnosis.Check{}, false
 	}
 	p := diagnosis.Process{
@@ -135,19 +125,15 @@ func checkDisk(ctx context.Context, account aws.Config, failure error) (diagnosi
 }
 
 // internalCause returns the server.ReadyCauseHeader that explains an internal error, or "".
-func internalCause(ctx context.Context, endpoint string, failure error) string {
+func internalCause(failure error) string {
 	refused, ok := errors.AsType[smithy.APIError](failure)
 	if !ok || !strings.Contains(refused.ErrorCode(), "Internal") {
 		return ""
 	}
 
 	var answered interface{ HTTPResponse() *smithyhttp.Response }
-	if errors.As(failure, &answered) {
-		if cause := answered.HTTPResponse().Header.Get(server.ReadyCauseHeader); cause != "" {
-			return cause
-		}
+	if !errors.As(failure, &answered) {
+		return ""
 	}
-
-	// Releases up to 0.10.0 send the header only in health checks.
-	return target.NotReadyCause(ctx, endpoint, target.ReadyPath)
+	return answered.HTTPResponse().Header.Get(server.ReadyCauseHeader)
 }

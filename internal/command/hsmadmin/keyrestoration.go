@@ -3,7 +3,6 @@ package hsmadmin
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 
@@ -11,7 +10,6 @@ import (
 
 	"keyward/internal/base/arn"
 	"keyward/internal/base/terminal"
-	"keyward/internal/command/cli"
 	"keyward/internal/command/target"
 	"keyward/internal/operator"
 )
@@ -51,10 +49,6 @@ func (c KeyRestoration) Restore(ctx context.Context, env target.Env, i *target.C
 		}
 		in.NextToken = out.NextToken
 		if in.NextToken == nil {
-			if t.Keys == 0 && len(c.Label) > 0 && len(out.Held) == 0 {
-				return t, cli.Hinted(errors.New("the installation runs an earlier release, which searches only one backup for each label"),
-					"upgrade it, or try each backup of `keyward admin cluster-copies` with --backup BACKUP-ID --dry-run instead of --label")
-			}
 			c.conclude(&text, t.Keys, out)
 		}
 		if _, err := fmt.Fprint(env.Stdout, text.String()); err != nil || in.NextToken == nil {

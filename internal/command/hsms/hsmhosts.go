@@ -1,7 +1,6 @@
 package hsms
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,7 +38,7 @@ func (c *HSMHosts) Run(ctx context.Context, env target.Env) error {
 	table := tabwriter.NewWriter(env.Stdout, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "MACHINE\tADDRESS\tZONE\tSTATE\tHSMS")
 	for _, m := range out.Machines {
-		name, state := cmp.Or(m.Label, m.Name), m.State // nodes of 0.3.0 send no label
+		name, state := m.Label, m.State
 		if m.Fault != nil {
 			state = m.Fault.Code
 		}

@@ -2,6 +2,7 @@ package target
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -25,19 +26,10 @@ func (e NotReadyError) Unwrap() error { return e.error }
 // NotReadyCause returns why an endpoint fails a health check, or "" if it passes or is unreachable.
 func NotReadyCause(ctx context.Context, endpoint, path string) string {
 	failure, ok := errors.AsType[NotReadyError](RequestReady(ctx, endpoint, path))
-	if !ok || failure.Cause != "" {
-		return failure.Cause
+	if !ok {
+		return ""
 	}
-
-	// Releases up to 0.6.0 do not send the header.
-	switch text := failure.Error(); {
-	case strings.Contains(text, " the database"):
-		return server.CauseDatabase
-	case strings.Contains(text, "a disk is full"):
-		return server.CauseDiskFull
-	default:
-		return server.CauseOther
-	}
+	return cmp.Or(failure.Cause, server.CauseOther) // a proxy sends no cause
 }
 
 const (
@@ -70,9 +62,6 @@ func RequestReady(ctx context.Context, endpoint, path string) error {
 	reason, _ := io.ReadAll(io.LimitReader(answer.Body, maxReason)) // empty if it breaks off
 	if string(bytes.TrimSpace(reason)) == server.ErrClosed.Error() {
 		return fmt.Errorf("%s is not ready: %w", endpoint, server.ErrClosed)
-	}
-	if answer.StatusCode != http.StatusServiceUnavailable && path != ReadyPath {
-		return fmt.Errorf("%s does not serve %s (status %s): the check needs keyward 0.4.0 or later there", endpoint, path, answer.Status)
 	}
 	err = fmt.Errorf("%s is %w: status %s: %s", endpoint, ErrNotReady, answer.Status, bytes.TrimSpace(reason))
 	return NotReadyError{err, answer.Header.Get(server.ReadyCauseHeader)}

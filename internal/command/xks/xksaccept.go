@@ -44,9 +44,7 @@ func (c *AcceptExternalKey) Run(ctx context.Context, env target.Env) error {
 	if err := c.CallOnce(ctx, env, "accepting the external key of "+c.Key, "AcceptExternalKey", &operator.AcceptExternalKeyInput{KeyId: &c.Key}, &out); err != nil {
 		return err
 	}
-	if out.KeyArn != nil { // earlier releases omit it
-		_, _ = fmt.Fprintln(env.Stderr, "KMS key:", terminal.Visible(*out.KeyArn))
-	}
+	_, _ = fmt.Fprintln(env.Stderr, "KMS key:", terminal.Visible(*out.KeyArn))
 
 	format := unchanged
 	if *out.Changed {

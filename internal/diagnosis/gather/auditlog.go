@@ -2,7 +2,6 @@ package gather
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"keyward/internal/api/operatorclient"
@@ -40,9 +39,6 @@ func (g *gatherer) readLogs(ctx context.Context, s *diagnosis.Store) diagnosis.F
 			}
 			if err := client.Call(ctx, "GetHsmAuditLog", &in, &out); err != nil {
 				return nil, err
-			}
-			if out.Entries == nil {
-				return nil, errors.New("this server version does not return structured HSM audit records")
 			}
 			// An HSM records repeated failures late, with the time of the last one.
 			slices.SortStableFunc(out.Entries, func(a, b diagnosis.LogEntry) int { return a.Time.Compare(b.Time) })

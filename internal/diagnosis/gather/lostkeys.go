@@ -16,7 +16,7 @@ import (
 	"keyward/internal/diagnosis"
 )
 
-// readLostKeys reads which backups have the keys that the cluster of a connected store lacks. With AWS or an earlier keyward, the fact is not
+// readLostKeys reads which backups have the keys that the cluster of a connected store lacks. With AWS, the fact is not
 // read. Other errors make it Missing if KMS keys lack their material, so that a passing failure does not lead to a move of the store.
 func (g *gatherer) readLostKeys(ctx context.Context, s *diagnosis.Store) diagnosis.Fact[diagnosis.LostKeys] {
 	in := struct{ ClusterId *string }{s.Entry.CloudHsmClusterId}

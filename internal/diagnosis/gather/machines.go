@@ -1,11 +1,7 @@
 package gather
 
 import (
-	"cmp"
 	"context"
-	"errors"
-
-	"github.com/aws/smithy-go"
 
 	"keyward/internal/api/operatorclient"
 	"keyward/internal/diagnosis"
@@ -16,9 +12,9 @@ func (g *gatherer) readMachines(ctx context.Context) diagnosis.Fact[[]diagnosis.
 	f := readKeyward(ctx, g, "ListMachines", func(ctx context.Context) (all []diagnosis.Machine, err error) {
 		var out struct {
 			Machines []struct {
-				MachineId, Name, Label, Zone, State, Address, BootId string
-				Fault                                                *diagnosis.MachineFault
-				HsmIds                                               []string
+				MachineId, Label, Zone, State, Address, BootId string
+				Fault                                          *diagnosis.MachineFault
+				HsmIds                                         []string
 			}
 		}
 		client, operation := operatorclient.New(g.asOperator().AWS), "ListHsmMachines"
@@ -26,12 +22,9 @@ func (g *gatherer) readMachines(ctx context.Context) diagnosis.Fact[[]diagnosis.
 			operation = "ListMachines"
 		}
 		err = client.Call(ctx, operation, &struct{}{}, &out)
-		if refused, ok := errors.AsType[smithy.APIError](err); ok && refused.ErrorCode() == "UnknownOperationException" { // before 0.5.0
-			err = client.Call(ctx, "ListMachines", &struct{}{}, &out)
-		}
 		for _, m := range out.Machines {
 			all = append(all, diagnosis.Machine{
-				ID: m.MachineId, Name: cmp.Or(m.Label, m.Name), Zone: m.Zone, Ready: m.State == "ready", HsmIds: m.HsmIds, Fault: m.Fault,
+				ID: m.MachineId, Name: m.Label, Zone: m.Zone, Ready: m.State == "ready", HsmIds: m.HsmIds, Fault: m.Fault,
 				Address: m.Address, BootID: m.BootId,
 			})
 		}

@@ -22,7 +22,6 @@ func Facts(ctx context.Context, c Config, about Subject) (diagnosis.Facts, error
 		c.AWS.HTTPClient = awshttp.NewBuildableClient()
 	}
 
-	// Releases up to 0.6.0 lack the operation, and are examined as if they were not overloaded.
 	type output struct{ Overloads []traffic.Overload }
 	overloads := callKeyward[output](ctx, &gatherer{Config: c}, "GetOverload", &struct{}{}).Value.Overloads
 

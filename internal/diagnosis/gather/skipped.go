@@ -8,7 +8,7 @@ import (
 	"keyward/internal/diagnosis"
 )
 
-// notSupported is the reason for skipping a check on AWS or on an earlier release.
+// notSupported is the reason for skipping a check on AWS.
 const notSupported = "the endpoint does not support this check"
 
 // skipList collects the optional checks that could not be made. It is safe for concurrent use.

@@ -96,11 +96,9 @@ func (r *Runner) findOrphans(ctx context.Context, s store, only []string) ([]str
 	var list orphanList
 	switch err := r.call(ctx, "ListOrphanedKeyMaterial", &in, &list); {
 	case errors.Is(err, errUnsupported):
-		return nil, &Error{"only a keyward 0.8.0 server or later can delete orphans by itself", byHand}
+		return nil, &Error{"only a keyward server can delete orphans by itself", byHand}
 	case err != nil:
 		return nil, fmt.Errorf("listing orphaned key material: %w", err)
-	case len(list.BackingKeys) != len(in.BackingKeyIds):
-		return nil, &Error{"this server cannot look up backing key IDs", listHint}
 	case len(only) > 0:
 		return r.selectOrphans(ctx, s, list, kmsKeys)
 	}

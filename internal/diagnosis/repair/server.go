@@ -23,7 +23,7 @@ const (
 	callTimeout = 90 * time.Second
 )
 
-// errUnsupported is returned for AWS, and for a server of an earlier release.
+// errUnsupported is returned for endpoints other than keyward, such as AWS.
 var errUnsupported = errors.New("the endpoint does not support this check")
 
 // call calls an idempotent operation of keyward's own API.
@@ -67,34 +67,10 @@ func (r *Runner) backUp(ctx context.Context, s store, id []byte) (string, error)
 	}{s.id(), id}
 	var out struct{ BackupId string }
 
-	err := r.call(ctx, "BackUpKeyMaterial", &in, &out)
-	if errors.Is(err, errUnsupported) {
-		out.BackupId, err = r.backUpAllClusters(ctx, s)
-	}
-	if err != nil {
+	if err := r.call(ctx, "BackUpKeyMaterial", &in, &out); err != nil {
 		return "", fmt.Errorf("backing up %s: %w", s.clusterID(), err)
 	}
 	return out.BackupId, nil
-}
-
-// backUpAllClusters is backUp for servers before 0.9.0. It requires an installation-wide permission.
-func (r *Runner) backUpAllClusters(ctx context.Context, s store) (string, error) {
-	var out struct {
-		Clusters []struct {
-			ClusterId, BackupId string
-			Complete            bool
-		}
-	}
-	if err := r.call(ctx, "BackUpClusters", &struct{}{}, &out); err != nil {
-		return "", err
-	}
-
-	for _, c := range out.Clusters {
-		if c.ClusterId == s.clusterID() && c.Complete {
-			return c.BackupId, nil
-		}
-	}
-	return "", errors.New("its HSMs did not create a backup")
 }
 
 // keyNames returns a phrase for each key, and one for all hidden keys.

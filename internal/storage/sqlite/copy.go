@@ -81,19 +81,14 @@ func renewKeyStores(ctx context.Context, tx *sql.Tx) error {
 	return err
 }
 
-// renewCopies updates the table cluster_copy. The database lacks it while an installation of 0.3.0 runs after its program was replaced.
+// renewCopies updates the table cluster_copy.
 func renewCopies(ctx context.Context, tx *sql.Tx, backups []string) error {
-	var exists bool
-	err := tx.QueryRowContext(ctx, `SELECT EXISTS (SELECT 1 FROM main.sqlite_schema WHERE name = 'cluster_copy')`).Scan(&exists)
-	if err != nil || !exists {
-		return err
-	}
 	for _, id := range backups {
 		if _, err := tx.ExecContext(ctx, `REPLACE INTO main.cluster_copy SELECT * FROM origin.cluster_copy WHERE id = ?`, id); err != nil {
 			return err
 		}
 	}
-	_, err = tx.ExecContext(ctx, updateSerials)
+	_, err := tx.ExecContext(ctx, updateSerials)
 	return err
 }
 

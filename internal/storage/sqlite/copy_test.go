@@ -47,17 +47,6 @@ func TestRenewKeepsTheCredentialOfAProxy(t *testing.T) {
 	}
 }
 
-func TestRenewWithEarlierSchema(t *testing.T) {
-	origin, copied := sqlitetest.Create(t, t.TempDir()), filepath.Join(t.TempDir(), "copy.db")
-	execute(t, origin, `DROP TABLE cluster_copy`)
-	if _, err := sqlite.Copy(t.Context(), origin, copied, time.Time{}); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := sqlite.Renew(t.Context(), copied, origin, nil); err != nil {
-		t.Error(err)
-	}
-}
-
 func execute(t *testing.T, path, statement string) {
 	t.Helper()
 	db, err := sql.Open("sqlite", sqlite.URI(path, ""))

@@ -44,9 +44,7 @@ func Open(ctx context.Context, config aws.Config, clients []operator.SignInClien
 
 // failed describes the error of a call without the SDK's wrapping.
 func failed(doing string, err error) error {
-	if refused, ok := errors.AsType[smithy.APIError](err); ok && refused.ErrorCode() == "UnknownOperationException" {
-		return fmt.Errorf("%s: the installation runs an earlier release; upgrade all of its nodes first", doing)
-	} else if ok {
+	if refused, ok := errors.AsType[smithy.APIError](err); ok {
 		return fmt.Errorf("%s: %s: %s", doing, refused.ErrorCode(), refused.ErrorMessage())
 	}
 	return fmt.Errorf("%s: %w", doing, err)

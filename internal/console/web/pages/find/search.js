@@ -46,7 +46,7 @@ const byCallId = member => async (text, read) => {
   if (!page.Events.length && member === 'RequestId') page = await search(false)
 
   const [event] = page.Events
-  if (event?.CloudTrailEvent.includes(text)) return ['events', event.EventId] // older nodes ignore the ID
+  if (event) return ['events', event.EventId]
   if (page.ReachedTime) throw new Unfinished(['events', member, text])
 }
 

@@ -22,7 +22,7 @@ export function Minutes({ diagnosis }) {
     const timer = setInterval(() => document.hidden || refresh(activity), refreshTime)
     return () => clearInterval(timer)
   }, [!output])
-  if (!output?.Minutes) return // nodes of 0.4.0 do not count minutes
+  if (!output) return
   const { Minutes: minutes, Failures: failures, UncountedTime } = output
   const hours = minutes.length / 60
   return html`
