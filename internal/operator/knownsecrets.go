@@ -77,7 +77,7 @@ func (s *DoctorService) listWarnings(ctx context.Context, c *operation.Call, in 
 	if err != nil {
 		return nil, err
 	}
-	return &ListWarningsOutput{append(warnings, s.groups.Keys.keyWarnings(ctx, c)...)}, nil
+	return &ListWarningsOutput{warnings}, nil
 }
 
 // warnings returns the dangers of the installation. One with secrets that people know is for tests, and needs no backup. Users of other accounts

@@ -34,10 +34,9 @@ var dialect = sqlstore.Dialect{
 			refused = k.refused + excluded.refused, last_ms = greatest(k.last_ms, excluded.last_ms)`,
 	Triples: `SELECT (value -> 0)::BIGINT, (value -> 1)::BIGINT, (value -> 2)::BIGINT
 		FROM jsonb_array_elements(?::jsonb)`,
-	InNumbers:   `= ANY (ARRAY(SELECT value::BIGINT FROM jsonb_array_elements(?::jsonb)))`,
-	Texts:       `SELECT value FROM jsonb_array_elements_text(?::jsonb)`,
-	Find:        "pg_catalog.position",
-	LikeAnyCase: "ILIKE",
+	InNumbers: `= ANY (ARRAY(SELECT value::BIGINT FROM jsonb_array_elements(?::jsonb)))`,
+	Texts:     `SELECT value FROM jsonb_array_elements_text(?::jsonb)`,
+	Find:      "pg_catalog.position",
 	// Nodes update their rows, and `keyward up` holds a lock.
 	ConnectedServer: fmt.Sprintf(`SELECT
 		EXISTS (SELECT FROM node WHERE seen > clock_timestamp() - interval '5 s') AND NOT pg_is_in_recovery()

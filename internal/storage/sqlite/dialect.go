@@ -30,5 +30,4 @@ var Dialect = sqlstore.Dialect{
 	Texts:           `SELECT value FROM json_each(?)`,
 	LastSegment:     `SELECT coalesce(max(seq), 0) FROM sqlite_sequence WHERE name = 'trail_segment'`,
 	Find:            "instr",
-	LikeAnyCase:     "LIKE",
 }

@@ -78,8 +78,6 @@ type Dialect struct {
 	SingleWriter bool
 	// Texts selects the strings in its parameter, an array as JSON.
 	Texts string
-	// LikeAnyCase is the operator LIKE that ignores the case of ASCII letters.
-	LikeAnyCase string
 	// Find is the name of the function that returns the position of bytes in other bytes, or 0. The second argument is searched for.
 	Find string
 	// OpenTransactions selects an ID of each transaction that another connection has begun. It is empty if one change runs at a time.

@@ -164,21 +164,3 @@ func grantLife(t *testing.T, e engine[keys.Store]) {
 	wantChange(t, "a change that fails", e.Store, func(tx keys.Tx) error { return errors.Join(tx.InsertGrant(newGrant(k, 5, g.Grantee)), broken) }, broken)
 	count(k, 0)
 }
-
-func exemptions(t *testing.T, e engine[keys.Store]) {
-	const other, third = "999988887777", "444455556666"
-	k, guarded := newKey(here), newKey(here)
-	guarded.Policy = `{"Condition":{"Null":{"KMS:resourceAliases":"true"}}}`
-	insert(t, e.Store, k, guarded)
-	stranger := keys.Party{ARN: arn.IAM(other, "user/u")}
-	exempt, strict, own := newGrant(k, 1, stranger), newGrant(k, 2, stranger), newGrant(k, 3, stranger)
-	strict.NeedsIAM, own.Issuer = true, other
-	insertGrants(t, e.Store, exempt, strict, own, newGrant(k, 4, keys.Party{ARN: grantee}), newGrant(k, 5, keys.Party{ARN: arn.Root(other)}))
-	for account, want := range map[string][2]int{"": {1, 1}, here.Account: {1, 1}, other: {0, 1}, third: {0, 0}} {
-		refs, err := e.Store.KeysWithIAMConditions(t.Context(), account)
-		grants, grantsErr := e.Store.ExemptGrants(t.Context(), account)
-		if err := errors.Join(err, grantsErr); err != nil || want != [2]int{len(refs), len(grants)} {
-			t.Errorf("the account %q has the keys %v and the grants %v, %v", account, refs, grants, err)
-		}
-	}
-}

@@ -53,7 +53,6 @@ var kmsTests = []test[engine[keys.Store]]{
 	{"grants are listed by id", grantListing},
 	{"grants are listed for who may retire them", retirableGrants},
 	{"grants are counted, found again and deleted", grantLife},
-	{"policies and grants that AWS would refuse are found", exemptions},
 	{"a transaction reads what it wrote", readYourWrites},
 	{"concurrent writers", concurrentWriters},
 	{"a quota with many writers", quotaWithManyWriters},

@@ -77,15 +77,9 @@ type Store interface {
 	// RetirableGrants returns up to limit grants of all keys in a Region that have this retiring principal
 	// (Party.Handle) and an ID greater than after, sorted by ID.
 	RetirableGrants(ctx context.Context, region, retiring, after string, limit int) ([]Grant, error)
-	// KeysWithIAMConditions returns the keys of an account whose policy has the text of a condition key that only IAM policies may have.
-	// An empty account means all. It reads all their policies.
-	KeysWithIAMConditions(ctx context.Context, account string) ([]KeyRef, error)
 	// KeysByPolicy groups the keys of an account that have the same Region, Policy and Bound. An empty
 	// account means all. It omits keys that are pending deletion, and does not verify integrity tags.
 	KeysByPolicy(ctx context.Context, account string) ([][]KeyRef, error)
-	// ExemptGrants returns the foreign grants without Grant.NeedsIAM whose key or grantee is in an account. An empty account means all. It
-	// reads all grants.
-	ExemptGrants(ctx context.Context, account string) ([]Grant, error)
 	// Change runs fn in a transaction and stores the event with it. The event is nil for background work. When Change
 	// returns nil, everything is durable; otherwise nothing was changed. It may run fn several times. Earlier runs are
 	// rolled back, and their additions to the event are removed.
