@@ -9,15 +9,12 @@ import (
 	"keyward/internal/keywardtest"
 )
 
-// firstWithChart is the commit of 0.9.0.
-const firstWithChart = "0878c14d"
-
-// newClusterWithOldImage also has the image of 0.9.0, and the manual's Secrets.
+// newClusterWithOldImage also has the last release's image with the tag "old", and the manual's Secrets.
 func newClusterWithOldImage(t *testing.T) *cluster {
-	binary := keywardtest.BinaryOfCommit(t, firstWithChart)
+	binary := keywardtest.BinaryOfCommit(t, keywardtest.LastRelease)
 	c := newCluster(t, 3)
 
-	c.run(`make_image "$1:0.9.0" "$2"`, repository, binary)
+	c.run(`make_image "$1:old" "$2"`, repository, binary)
 	c.run(createSecrets)
 	c.run(`kubectl create secret generic keyward --from-file=s3.env --dry-run=client -o yaml |
 		kubectl patch secret keyward --patch-file /dev/stdin`)
@@ -56,7 +53,7 @@ func TestRenderedChart(t *testing.T) {
 
 	c.step("install before the database runs", func(c *cluster) {
 		c.run(createValues + `; printf '%s\n' 'hsms: {replicas: 3}' 'replicas: 2' >>values.yaml; primary stop`)
-		c.sync("image", "{repository: "+repository+", tag: 0.9.0}")
+		c.sync("image", "{repository: "+repository+", tag: old}")
 		c.await("true", `kubectl get pods -l app=keyward-database -o json |
 			jq '.items[0].status.containerStatuses[0].restartCount > 0'`)
 
@@ -111,43 +108,60 @@ func TestRenderedChart(t *testing.T) {
 }
 
 func (c *cluster) extractOldChart() {
-	c.run(`mkdir old; git -C "$1" archive "$2" charts docs/alerts.yml | tar -xC old`,
-		keywardtest.ModuleRoot(c.t), firstWithChart)
+	c.run(`mkdir old; git -C "$1" archive "$2" charts | tar -xC old`,
+		keywardtest.ModuleRoot(c.t), keywardtest.LastRelease)
 }
 
-// TestUpgradeWithDuplicateVariable has the client-side apply of Helm 3, and needs no pods.
-func TestUpgradeWithDuplicateVariable(t *testing.T) {
+// TestReplaceDuplicateVariables takes the upgrade step for a release that began with the chart of
+// 0.9.0 and client-side apply. A patch that removes one of two definitions removes the other too.
+// The test needs no running pods.
+func TestReplaceDuplicateVariables(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 1)
+
+	// The last release's chart keeps the duplicates of such a release.
 	c.extractOldChart()
+	c.run(`sed -i 's/(include "keyward.hasDuplicateVariables" .root)/true/' old/charts/keyward/templates/*.tpl`)
 
-	c.run(`helm install keyward old/charts/keyward --server-side=false \
-		--set image.repository=none,initialize=never,replicas=0,events.enabled=false \
-		--set-json 'env=[{"name": "KEYWARD_DATABASE", "valueFrom": {"secretKeyRef": {"name": "pg", "key": "uri"}}}]'`)
+	c.run(createValues)
+	c.setValue("initialize: never")
+	c.setValue("hsms: {replicas: 1}")
+	c.setValue("env: [{name: KEYWARD_DATABASE, valueFrom: {secretKeyRef: {name: pg, key: uri}}}]")
 
-	for range 2 {
-		c.run(upgrade)
-		c.run(`kubectl get deployment keyward -o json | jq --exit-status '.spec.template.spec.containers[0].env |
-			map(select(.name == "KEYWARD_DATABASE"))[-1].valueFrom.secretKeyRef.name == "pg"'`)
+	const flags = " -f values.yaml --no-hooks "
+	wantDefinitions := func(want string) {
+		t.Helper()
+		c.await(want, `kubectl get deployments,statefulsets,cronjobs -o json | jq -c '[.items[].spec |
+			(.jobTemplate.spec // .).template.spec.containers[0].env |
+			map(select(.name == "KEYWARD_DATABASE").valueFrom.secretKeyRef.name)] | unique'`)
 	}
+
+	c.run("helm install keyward old/charts/keyward" + flags + "--server-side=false")
+	wantDefinitions(`[["keyward","pg"]]`)
+
+	c.run("helm upgrade keyward " + chart + flags + "--force-replace")
+	wantDefinitions(`[["pg"]]`)
+
+	c.run("helm upgrade keyward " + chart + flags)
+	wantDefinitions(`[["pg"]]`)
 }
 
 func TestUpgradeAndLongOutage(t *testing.T) {
 	t.Parallel()
 	c := newClusterWithOldImage(t)
 
-	c.step("install 0.9.0", func(c *cluster) {
+	c.step("install the last release", func(c *cluster) {
 		c.extractOldChart()
-		c.run(`helm install keyward old/charts/keyward --wait --set "image.repository=$1,replicas=2" \
+		c.run(`helm install keyward old/charts/keyward --wait --set "image.repository=$1,image.tag=old,replicas=2" \
 				--set url=https://kms.example.com,backup.bucket=s3://backups/keyward
 			helm upgrade keyward old/charts/keyward --reuse-values --wait --set hsms.replicas=3`, repository)
 		c.createKeyStore()
 	})
 
 	c.step("upgrade", func(c *cluster) {
-		c.run("helm get values keyward -o yaml >values.yaml")
+		c.run("helm get values keyward -o json | jq 'del(.image.tag)' >values.yaml")
 		c.underTraffic(func() {
-			c.run(upgrade + "--set image.tag=0.9.0")
+			c.run(upgrade)
 			c.wantFullBackups(1)
 			c.follow("upgrade")
 		})

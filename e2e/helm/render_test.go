@@ -17,7 +17,6 @@ import (
 
 	"keyward/internal/command/cli"
 	"keyward/internal/keywardtest/must"
-	"keyward/internal/keywardtest/shell"
 )
 
 const chartDir = "../../charts/keyward"
@@ -186,19 +185,5 @@ func TestJobNames(t *testing.T) {
 			t.Errorf("%s: the name %s is used already, or is random", values, got)
 		}
 		seen[got] = true
-	}
-}
-
-// TestCopyWithOldValues renders a copy of the directory with the defaults that --reuse-values keeps.
-func TestCopyWithOldValues(t *testing.T) {
-	requirePrograms(t, "helm")
-
-	script := exec.Command("bash", "-c", shell.Prelude+`cp -a "$1" "$2/chart"
-		git show "$3:charts/keyward/values.yaml" >"$2/chart/values.yaml"
-		helm template "$2/chart" --set image.repository=keyward,backup.claim=backups,hsms.replicas=3 \
-			--set monitoring.rules=true | grep -c KeywardDown`,
-		"bash", chartDir, t.TempDir(), firstWithChart)
-	if out, err := script.CombinedOutput(); err != nil {
-		t.Errorf("%v\n%s", err, out)
 	}
 }

@@ -4,8 +4,6 @@ package helm
 
 import (
 	"testing"
-
-	"keyward/internal/keywardtest"
 )
 
 const createSecrets = `head -c 32 /dev/urandom >seal.key
@@ -102,58 +100,18 @@ func (c *cluster) wantNoEviction(pod string) {
 	c.run(`fails evict "$1" 2>&1 | grep TooManyRequests`, pod)
 }
 
-// lastWithoutChart is the commit of 0.8.0.
-const lastWithoutChart = "c079bb5e"
-
-func TestMoveFromManifests(t *testing.T) {
+func TestMoveToChart(t *testing.T) {
 	t.Parallel()
-	previous := keywardtest.BinaryOfCommit(t, lastWithoutChart)
-
-	t.Run("to the chart", func(t *testing.T) {
-		t.Parallel()
-		c := deployManifests(t, previous)
-		c.run(createValues + "; echo 'hsms: {replicas: 3}' >>values.yaml")
-		c.underTraffic(func() { c.follow("adopt") })
-		c.run("keyward doctor")
-	})
-
-	t.Run("to the new manifests", func(t *testing.T) {
-		t.Parallel()
-		c := deployManifests(t, previous)
-		c.underTraffic(func() {
-			c.run("kubectl apply --warnings-as-errors -f kubernetes.yaml -f kubernetes-hsms.yaml")
-			c.run(awaitRollouts)
-		})
-		c.run(`keyward doctor
-			kubectl set env deploy/keyward --list | grep KEYWARD_OUTAGE_GRACE=2m`)
-		c.run(recoverAccess)
-	})
-}
-
-const (
-	awaitRollouts = "kubectl rollout status deploy/keyward && kubectl rollout status statefulset/keyward-hsms"
-	recoverAccess = "keyward admin recover --database-from-env --seal-key /etc/keyward/seal.key >alice.env"
-)
-
-// deployManifests installs 0.8.0 with a grace period and a key store, as its manual describes.
-func deployManifests(t *testing.T, binary string) *cluster {
 	c := newCluster(t, 3)
+
 	c.run(createSecrets)
-
-	c.run(`make_image "$1:VERSION" "$2"
-		for file in kubernetes*.yaml; do
-			git -C "$3" show "$4:tools/release/files/$file" | kubectl apply -f -
-		done
-		kubectl set env deploy,statefulset -l 'app in (keyward, keyward-hsms)' \
-			KEYWARD_OUTAGE_GRACE=2m KEYWARD_OUTAGE_DIR=/var/lib/keyward/outage`,
-		repository, binary, keywardtest.ModuleRoot(t), lastWithoutChart)
+	c.run("kubectl apply --warnings-as-errors -f kubernetes.yaml -f kubernetes-hsms.yaml")
 	c.run(awaitRollouts)
+	c.createKeyStore()
 
-	// A pod of 0.8.0 is ready before the other nodes have seen it. The command resumes.
-	c.run(recoverAccess)
-	c.run(`source ./alice.env
-		export AWS_ENDPOINT_URL=https://kms.example.com
-		await "$1" admin create-key-store Payments --hsms 3 --to payments`, binary)
-	c.encrypt()
-	return c
+	c.run(createValues + "; echo 'hsms: {replicas: 3}' >>values.yaml")
+	c.underTraffic(func() { c.follow("adopt") })
+	c.run("keyward doctor")
 }
+
+const awaitRollouts = "kubectl rollout status deploy/keyward && kubectl rollout status statefulset/keyward-hsms"

@@ -52,9 +52,7 @@ volumeMounts:
 {{/* A variable in the values replaces the chart's, because server-side apply rejects duplicates. */}}
 {{- define "keyward.env" -}}
 {{- $given := list -}}
-{{- if not (include "keyward.hasDuplicateVariables" .root) -}}
 {{- range .root.Values.env }}{{ $given = append $given .name }}{{ end -}}
-{{- end -}}
 {{- $env := list -}}
 {{- range concat (include "keyward.ownEnv" . | fromYamlArray) (.env | default list) -}}
 {{- if not (has .name $given) }}{{ $env = append $env . }}{{ end -}}

@@ -38,16 +38,3 @@ be part of every sync, and each full backup displaces a nightly one.
 {{- int .Values.hsms.replicas -}}
 {{- end -}}
 {{- end }}
-
-{{/*
-With client-side apply, 0.9.0 could define a variable twice, and the second definition counts. Such
-a release must keep both, because a patch that removes one of them removes the other too.
-*/}}
-{{- define "keyward.hasDuplicateVariables" -}}
-{{- $nodes := lookup "apps/v1" "Deployment" .Release.Namespace (include "keyward.name" .) -}}
-{{- range dig "spec" "template" "spec" "containers" list $nodes -}}
-{{- $names := list -}}
-{{- range .env }}{{ $names = append $names .name }}{{ end -}}
-{{- if ne (len $names) (len (uniq $names)) }}true{{ end -}}
-{{- end -}}
-{{- end }}
