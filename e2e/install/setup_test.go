@@ -3,6 +3,7 @@
 package install
 
 import (
+	"os/exec"
 	"testing"
 
 	"keyward/internal/keywardtest"
@@ -41,7 +42,7 @@ func TestInterruptedSetup(t *testing.T) {
 	h.wantRisks("", "alerts")
 }
 
-// The commands of 0.6.0's production guide.
+// The commands of the production guide from before keyward setup.
 const (
 	oldGuideSeal = `
 head -c 32 /dev/urandom | install -D --backup=numbered -m 0400 -o keyward /dev/stdin /etc/keyward/seal.key
@@ -60,9 +61,9 @@ keyward admin transfer-admin alice --data /var/lib/keyward --to /root/alice.env
 
 func TestSetupAdopts(t *testing.T) {
 	network := newNetwork(t)
-	previous := keywardtest.BinaryOfCommit(t, "bb227f59") // 0.6.0
+	previous := keywardtest.BinaryOfCommit(t, keywardtest.LastRelease)
 
-	// upgraded runs a script with the binary of 0.6.0, and then upgrades the package.
+	// upgraded runs a script with the binary of the last release, and then upgrades the package.
 	upgraded := func(t *testing.T, script string) host {
 		h := newHost(t, network, "")
 		h.replaceBinary(previous)
@@ -79,6 +80,16 @@ func TestSetupAdopts(t *testing.T) {
 		h.wantRisks("cmp old.key /etc/keyward/retired-seal-*.key; test ! -e /var/lib/keyward/seal.key", "alerts")
 		h.fails(1, "keyward admin seal list --seal-key old.key")
 		h.sh("keyward admin trail retention --json", `"backupBytes": 0`)
+		h.sh(asAlice+decryptBoth, "secretsecret")
+	})
+
+	t.Run("data of 0.6.0", func(t *testing.T) {
+		h := newHost(t, network, "")
+		run(t, exec.Command("tar", "-xzf", "testdata/bb227f59.tar.gz", "-C", "/proc/"+h.leader+"/root/root"))
+		h.sh(writePaper + "cp --archive data/. /var/lib/keyward; chown -R keyward: /var/lib/keyward; " + started)
+
+		h.sh(scriptedSetup, "✓ seal", "✓ backup", "✓ old seal")
+		h.sh("cmp data/seal.key /etc/keyward/retired-seal-*.key; test ! -e /var/lib/keyward/seal.key")
 		h.sh(asAlice+decryptBoth, "secretsecret")
 	})
 
