@@ -47,7 +47,7 @@ type Entry struct {
 	Listens map[int]string `json:"listens"`
 	// Supervisor is the process that started the HSM (Book.Supervisor). It is empty for entries of the time before the book's process.
 	Supervisor string `json:"supervisor,omitempty"`
-	// PeerKey is the fingerprint of the key that the HSM proves to other HSMs (hsmproto.BootConfig). It is empty for an HSM of 0.4.0.
+	// PeerKey is the fingerprint of the key that the HSM proves to other HSMs (hsmproto.BootConfig).
 	PeerKey string `json:"peerKey,omitempty"`
 	// ClientKeys are the fingerprints of all nodes' client keys. A supervisor writes them only to its file, in the entries of its own HSMs.
 	ClientKeys []string `json:"clientKeys,omitempty"`

@@ -15,7 +15,7 @@ import (
 
 // A hardware key is in the HSM's directory, so each copy of the directory has it. HSMs therefore also prove their supervisor's peer key, which is
 // only in memory (hsmproto.BootConfig.PeerKey). They present a certificate for it from their hardware key, followed by the hardware certificate.
-// The address book has the fingerprint that each HSM must prove. It has none for an HSM of 0.4.0, which presents only its hardware certificate.
+// The address book has the fingerprint that each HSM must prove. An HSM that was started without a peer key presents only its hardware certificate.
 
 // peerKeyName is the TLS server name with which an HSM requests the certificate for the peer key.
 const peerKeyName = "peer-key.keyward.internal"

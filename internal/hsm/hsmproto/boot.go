@@ -45,7 +45,7 @@ type BootConfig struct {
 	ProviderRoot     []byte `json:"providerRoot"`
 	ManufacturerRoot []byte `json:"manufacturerRoot"`
 	// ControlPlane is the only DER certificate that ManagementPort accepts. PeerKey is a P-256 key in PKCS #8, which the HSM proves to its peers.
-	// The supervisor creates both keys at its start and never stores them, so no copy of the installation has them. 0.4.0 sends neither.
+	// The supervisor creates both keys at its start and never stores them, so no copy of the installation has them.
 	ControlPlane []byte `json:"controlPlane,omitempty"`
 	PeerKey      []byte `json:"peerKey,omitempty"`
 	// ClientKey is the fingerprint of the key with which the supervisor connects to ClientPort (addressbook.Book.ClientKey).
