@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"keyward/internal/command/cli"
+	"keyward/internal/base/version"
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/logs"
 	"keyward/internal/keywardtest/must"
@@ -30,7 +30,7 @@ import (
 const (
 	installPage = "../../docs/getting-started/install.md"
 
-	image         = "keyward:" + cli.Release
+	image         = "keyward:" + version.Release
 	socket        = "/run/podman.sock"
 	scriptTimeout = 3 * time.Minute
 )

@@ -19,7 +19,7 @@ import (
 	"testing"
 	"time"
 
-	"keyward/internal/command/cli"
+	"keyward/internal/base/version"
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/logs"
 	"keyward/internal/keywardtest/must"
@@ -29,7 +29,7 @@ import (
 
 const (
 	manual     = "../../docs/high-availability/kubernetes.md"
-	chart      = "keyward-" + cli.Release + ".tgz"
+	chart      = "keyward-" + version.Release + ".tgz"
 	repository = "registry.example.com/keyward"
 	database   = "postgres://keyward@192.0.2.1/keyward"
 
@@ -82,7 +82,7 @@ func newCluster(t *testing.T, workers int) *cluster {
 		images tag "docker.io/library/keyward:$3" "$2:$3"
 		certificate tls DNS:kms.example.com
 		start_postgres
-		start_bucket`, release, repository, cli.Release)
+		start_bucket`, release, repository, version.Release)
 	return c
 }
 

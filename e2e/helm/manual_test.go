@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"testing"
 
-	"keyward/internal/command/cli"
+	"keyward/internal/base/version"
 )
 
 // TestManual follows the page from the installation to a restore.
@@ -107,7 +107,7 @@ func runCommands(c *cluster) {
 // upgradeToNextVersion gives the chart another image name, so that every pod is replaced.
 func upgradeToNextVersion(c *cluster) {
 	c.run(`tar -xf keyward-*.tgz; helm package keyward --app-version next
-		images tag "$1:$2" "$1:next"`, repository, cli.Release)
+		images tag "$1:$2" "$1:next"`, repository, version.Release)
 
 	c.underTraffic(func() { c.follow("upgrade") })
 	c.await(repository+":next", `hsm_pods 'spec.containers[0].image' | tr ' ' '\n' | sort -u`)

@@ -11,7 +11,7 @@ import (
 
 // newClusterWithOldImage also has the last release's image with the tag "old", and the manual's Secrets.
 func newClusterWithOldImage(t *testing.T) *cluster {
-	binary := keywardtest.BinaryOfCommit(t, keywardtest.LastRelease)
+	binary := keywardtest.LastReleaseBinary(t)
 	c := newCluster(t, 3)
 
 	c.run(`make_image "$1:old" "$2"`, repository, binary)

@@ -15,7 +15,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"keyward/internal/command/cli"
+	"keyward/internal/base/version"
 	"keyward/internal/keywardtest/must"
 )
 
@@ -55,7 +55,7 @@ func TestManifests(t *testing.T) {
 	for name, template := range map[string]string{"kubernetes.yaml": "nodes", "kubernetes-hsms.yaml": "hsms"} {
 		rendered := must.Value(render(t, "{initialize: always, hsms: {replicas: 3}}",
 			"--show-only", "templates/"+template+".yaml"))(t)
-		want := header + strings.ReplaceAll(onlyForHelm.ReplaceAllString(rendered, ""), cli.Release, "VERSION")
+		want := header + strings.ReplaceAll(onlyForHelm.ReplaceAllString(rendered, ""), version.Release, "VERSION")
 
 		path := "../../tools/release/files/" + name
 		if *update {

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"keyward/internal/command/cli"
+	"keyward/internal/base/version"
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/shell"
 )
@@ -28,11 +28,11 @@ func TestGoInstall(t *testing.T) {
 
 	program := filepath.Join(bin, "keyward")
 	commit := strings.TrimSpace(run(t, exec.Command("git", "rev-parse", "HEAD")))
-	if got, want := run(t, exec.Command(program, "version")), "keyward "+cli.Release+"-dev (commit "+commit+")\n"; got != want {
+	if got, want := run(t, exec.Command(program, "version")), "keyward "+version.Release+"-dev (commit "+commit+")\n"; got != want {
 		t.Errorf("keyward version printed %q, want %q", got, want)
 	}
-	install("git -c tag.gpgSign=false tag v" + cli.Release)
-	if got, want := run(t, exec.Command(program, "version")), "keyward "+cli.Release+" (commit "+commit+")\n"; got != want {
+	install("git -c tag.gpgSign=false tag v" + version.Release)
+	if got, want := run(t, exec.Command(program, "version")), "keyward "+version.Release+" (commit "+commit+")\n"; got != want {
 		t.Errorf("with the release's tag, keyward version printed %q, want %q", got, want)
 	}
 	i := keywardtest.Start(t, keywardtest.Options{Binary: program, Args: []string{"--empty"}})

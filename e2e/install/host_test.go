@@ -13,7 +13,7 @@ import (
 
 	"github.com/creack/pty"
 
-	"keyward/internal/command/cli"
+	"keyward/internal/base/version"
 	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/must"
 	"keyward/internal/keywardtest/shell"
@@ -65,7 +65,7 @@ func newHostWith(t *testing.T, network machines, deb, prepare string) host {
 	h := host{bootMachine(t, network, dir, deb, "the machine is running"), dir + "/changes"}
 
 	// deb may be another release than the guide's.
-	install := strings.Replace(guide(t, "install"), "keyward_"+cli.Release+"*", "keyward_*", 1)
+	install := strings.Replace(guide(t, "install"), "keyward_"+version.Release+"*", "keyward_*", 1)
 
 	h.sh(prepare + "\n" + install +
 		`echo "tmpfs /var/backups/keyward tmpfs uid=$(id -u keyward),mode=0700,nofail 0 0" >>/etc/fstab` + "\n" +

@@ -61,7 +61,7 @@ keyward admin transfer-admin alice --data /var/lib/keyward --to /root/alice.env
 
 func TestSetupAdopts(t *testing.T) {
 	network := newNetwork(t)
-	previous := keywardtest.BinaryOfCommit(t, keywardtest.LastRelease)
+	previous := keywardtest.LastReleaseBinary(t)
 
 	// upgraded runs a script with the binary of the last release, and then upgrades the package.
 	upgraded := func(t *testing.T, script string) host {

@@ -179,7 +179,7 @@ func TestExternalStoreIsTested(t *testing.T) {
 // TestEarlierServer runs this version's commands against the last release, as during a rolling upgrade.
 func TestEarlierServer(t *testing.T) {
 	t.Parallel()
-	s := newSmallSite(t, keywardtest.Options{Binary: keywardtest.BinaryOfCommit(t, keywardtest.LastRelease)})
+	s := newSmallSite(t, keywardtest.Options{Binary: keywardtest.LastReleaseBinary(t)})
 
 	s.expectNoLoss(s.succeed(asKmsuser("key delete --filter "+s.referenceFilter(s.newKey(false)))), true)
 

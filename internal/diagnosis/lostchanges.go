@@ -29,7 +29,7 @@ type Loss struct {
 // LostChange is a change that the database may have lost.
 type LostChange struct {
 	Number    int64  // in the log of changes
-	Operation string // such as "DisableKey"; empty for background work, and for calls to nodes of earlier releases
+	Operation string // such as "DisableKey"; empty for background work
 	Resource  string // an ARN, an ID of IAM, or words such as AnyKeyStore
 	Owner     string // the ARN of the user or role with this ID or access key, if the database has it
 }

@@ -31,7 +31,7 @@ func (f InstallationFacts) checkProofs() (all []Check) {
 			Text: "integrity protection is not enabled, so keyward cannot detect database tampering",
 			Repair: []Step{{
 				Purpose: "If you trust the current database contents, enable integrity protection.",
-				Cost:    "Releases before 0.6.0 cannot open the installation after you enable integrity protection.", Command: "keyward admin rotate-root-key --enable-integrity",
+				Command: "keyward admin rotate-root-key --enable-integrity",
 			}},
 		})
 	}

@@ -207,7 +207,7 @@ func (i *Installation) storeSecondRound(ctx context.Context, old []byte, seals *
 }
 
 func (i *Installation) beginRotation(ctx context.Context, seals *rootkey.Seals) error {
-	// A node of an earlier release may have read the root key just before step 1. It had its row before that.
+	// A starting node may have read the root key just before step 1. It had its row before that.
 	if err := i.requireNodesFollow(ctx, seals); err != nil {
 		return err
 	}

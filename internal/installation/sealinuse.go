@@ -7,8 +7,7 @@ import (
 	"keyward/internal/base/rootkey"
 )
 
-// SealInUse reports whether a running server, or any running node, started with a seal. It returns
-// false for "keyward up" of 0.7.0 and earlier, which cannot be asked.
+// SealInUse reports whether a running server, or any running node, started with a seal.
 func (c Config) SealInUse(ctx context.Context, seals *rootkey.Seals, id int) (bool, error) {
 	if c.Database != "" {
 		return c.sealInUseByNodes(ctx, seals, id)

@@ -36,21 +36,19 @@ func ReleasedBinary(t testing.TB) string { return build(t, false, "") }
 // LastRelease is the commit of the newest release.
 const LastRelease = "79890aa1"
 
-// LastReleaseBinary builds the keyward of LastRelease.
-func LastReleaseBinary(t testing.TB) string { return BinaryOfCommit(t, LastRelease) }
-
-// BinaryOfCommit builds the keyward of an earlier commit. With -trimpath, Go's cache serves although the sources are in a new directory.
-func BinaryOfCommit(t testing.TB, commit string) string {
+// LastReleaseBinary builds the keyward of LastRelease. With -trimpath, Go's cache serves although the
+// sources are in a new directory. Data of older releases comes from archives.
+func LastReleaseBinary(t testing.TB) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "keyward")
 	tag := quickHashes(t)
 
-	must.Do(t, buildOnce(commit+" "+tag, path, func(path string) error {
+	must.Do(t, buildOnce(LastRelease+" "+tag, path, func(path string) error {
 		source := t.TempDir()
-		unpack := exec.Command("bash", "-o", "pipefail", "-c", `git archive "$0" | tar -xC "$1"`, commit, source)
+		unpack := exec.Command("bash", "-o", "pipefail", "-c", `git archive "$0" | tar -xC "$1"`, LastRelease, source)
 		unpack.Dir = ModuleRoot(t)
 		if out, err := unpack.CombinedOutput(); err != nil {
-			return fmt.Errorf("reading the commit %s, which a shallow clone lacks (git fetch --unshallow): %w\n%s", commit, err, out)
+			return fmt.Errorf("reading the commit %s, which a shallow clone lacks (git fetch --unshallow): %w\n%s", LastRelease, err, out)
 		}
 
 		return compile(source, "./cmd/keyward", path, static, "-trimpath", "-tags", tag)

@@ -28,7 +28,7 @@ type RefusalReason struct {
 type RefusalPolicy struct {
 	PolicyName        *string
 	PolicyDocument    *string
-	DenyingStatements []int64 // counted from 1; empty if a node of release 0.4.0 refused the request
+	DenyingStatements []int64 // counted from 1
 }
 
 // Refusals are the stored evaluations of denied requests.

@@ -68,7 +68,7 @@ func (c closing) Close(ctx context.Context, event *audit.Event) error {
 			return err
 		}
 		return fault.New("InvalidStateException", "The installation is closed, but earlier requests are still in "+
-			"progress, a node has not sent the events in its --outage-dir, or a node runs an earlier release: "+
+			"progress, or a node has not sent the events in its --outage-dir: "+
 			"stop those nodes, and try again.")
 	}
 	return err

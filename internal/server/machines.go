@@ -185,7 +185,7 @@ func (w watchers) Forget(kind, ref string) bool {
 		w.n.stores.Notice()
 	case sqlstore.NetworkStore:
 		w.n.network.CheckConnections()
-	default: // an earlier release does not name the changed records
+	default: // a store of a newer release
 		w.ForgetAll()
 	}
 	return true

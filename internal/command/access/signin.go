@@ -159,12 +159,11 @@ func openAccount(ctx context.Context, f target.InstallationFlags, env target.Env
 	if err != nil {
 		return nil, nil, err
 	}
-	// Nodes of earlier releases would accept the changes, but let nobody sign in.
 	var offered operator.ListSignInProvidersOutput
 	if err := i.Perform(ctx, "listing sign-in providers", "ListSignInProviders", &operator.ListSignInProvidersInput{}, &offered); err != nil {
 		return nil, nil, err
 	}
-	// Version 0.4.0 has no clients, and its commands needed no permission to list them.
+	// The permission to list clients is required only if the provider has one.
 	var listed operator.ListSignInClientsOutput
 	err = i.Call(ctx, "ListSignInClients", &operator.ListSignInClientsInput{}, &listed)
 	needed := slices.ContainsFunc(offered.InstallationProviders, func(p operator.InstallationProvider) bool {

@@ -12,6 +12,7 @@ import (
 	"keyward/internal/backup"
 	"keyward/internal/base/secret"
 	"keyward/internal/base/terminal"
+	"keyward/internal/base/version"
 	"keyward/internal/command/cli"
 	"keyward/internal/command/target"
 	"keyward/internal/installation"
@@ -134,7 +135,7 @@ func (c *BackupCommand) Run(ctx context.Context, env target.Env) error {
 	case errors.Is(err, backup.ErrOtherDatabase):
 		return cli.Hinted(err, target.CallNodeHint)
 	case errors.Is(err, postgres.ErrOtherRelease):
-		return cli.Hinted(err, "rerun the command with the same keyward version as the server; this binary is "+cli.Release)
+		return cli.Hinted(err, "rerun the command with the same keyward version as the server; this binary is "+version.Release)
 	case errors.Is(err, backup.ErrNoRoom):
 		return cli.Hinted(err, otherDisk+"; to exclude audit events, add --event-days 0, "+
 			"or limit them in all backups with keyward admin trail retention --in-backups SIZE")
@@ -173,7 +174,7 @@ func (c *BackupCommand) request(env target.Env, i *target.Connection, accessKeyI
 	}
 	return backup.Request{
 		Config: c.installation(env), To: c.To, Keep: c.Keep, PassphraseFile: c.PassphraseFile, Check: c.Check, Close: c.Close,
-		EventsSince: since, Release: "keyward " + cli.Release, AccessKeyID: accessKeyID, Export: c.export,
+		EventsSince: since, Release: "keyward " + version.Release, AccessKeyID: accessKeyID, Export: c.export,
 		Call: func(ctx context.Context, operation string, in, out any) error {
 			return c.call(ctx, env, i, operation, in, out)
 		},

@@ -6,9 +6,6 @@ import (
 	"keyward/internal/base/version"
 )
 
-// Release is version.Release.
-const Release = version.Release
-
 // builtAs and builtFrom are the version and the commit of a program that tools/release has linked.
 var builtAs, builtFrom string
 
@@ -20,10 +17,10 @@ func VersionNumber() string {
 	if builtAs != "" {
 		return builtAs
 	}
-	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version == "v"+Release { // Go reads the tag, and marks changes
-		return Release
+	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version == "v"+version.Release { // Go reads the tag, and marks changes
+		return version.Release
 	}
-	return Release + "-dev"
+	return version.Release + "-dev"
 }
 
 // commit returns " (commit …)", or nothing for a build without version control.

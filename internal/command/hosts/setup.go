@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"keyward/internal/backup"
+	"keyward/internal/base/version"
 	"keyward/internal/command/backupchoice"
 	"keyward/internal/command/cli"
 	"keyward/internal/command/daemon"
@@ -78,7 +79,7 @@ func (c *SetupCommand) Run(ctx context.Context, env cli.Env) error {
 		Yes:            c.Yes,
 		Node:           c.Node,
 		Check:          c.Check,
-		Release:        "keyward " + cli.Release,
+		Release:        "keyward " + version.Release,
 		Schema:         env.Schema,
 		Redact:         daemon.Redacted,
 		Out:            env.Stdout,

@@ -3,6 +3,7 @@ package hsms
 import (
 	"context"
 
+	"keyward/internal/base/version"
 	"keyward/internal/command/cli"
 	"keyward/internal/command/cloudhsmcli"
 	"keyward/internal/command/target"
@@ -28,7 +29,7 @@ func (c *CloudHSMCLICommand) Run(ctx context.Context, env target.Env) error {
 			err := target.InstallationFlags{}.Adopt(ctx, &env)
 			return env.Getenv, err == nil
 		},
-		Version: cli.Release + " (keyward)",
+		Version: version.Release + " (keyward)",
 	})
 	if status != 0 {
 		return cli.ExitStatus(status)

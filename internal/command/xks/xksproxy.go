@@ -15,6 +15,7 @@ import (
 
 	"keyward/internal/base/servicedir"
 	"keyward/internal/base/terminal"
+	"keyward/internal/base/version"
 	"keyward/internal/command/cli"
 	"keyward/internal/command/clusters"
 	"keyward/internal/command/daemon"
@@ -225,7 +226,7 @@ func (c *xksRun) serve(ctx context.Context, env cli.Env, log *slog.Logger, ready
 		}, log)
 	}
 	proxy, err := xksproxy.Open(ctx, xksproxy.Config{
-		Folder: c.Data, Keys: keys, HealthKey: s.HealthKey(), Timeout: c.Timeout, Version: "keyward " + cli.Release, Metrics: counts, Log: log,
+		Folder: c.Data, Keys: keys, HealthKey: s.HealthKey(), Timeout: c.Timeout, Version: "keyward " + version.Release, Metrics: counts, Log: log,
 	})
 	if err != nil {
 		return err

@@ -14,15 +14,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"keyward/internal/command/cli"
 )
 
 func TestChangelogNamesTheRelease(t *testing.T) {
 	for _, line := range lines(t, "CHANGELOG.md") {
-		if version, ok := strings.CutPrefix(line, "## "); ok {
-			if first, _, _ := strings.Cut(version, " "); first != cli.Release {
-				t.Errorf("the first heading of CHANGELOG.md names %s; keyward version prints %s", first, cli.Release)
+		if heading, ok := strings.CutPrefix(line, "## "); ok {
+			if first, _, _ := strings.Cut(heading, " "); first != version.Release {
+				t.Errorf("the first heading of CHANGELOG.md names %s; keyward version prints %s", first, version.Release)
 			}
 			return
 		}
@@ -31,17 +29,17 @@ func TestChangelogNamesTheRelease(t *testing.T) {
 }
 
 func TestPagesNameTheRelease(t *testing.T) {
-	version := regexp.MustCompile(`(?:keyward[-:_]|Version |[vV]ersion: )(\d+\.\d+\.\d+)`)
+	named := regexp.MustCompile(`(?:keyward[-:_]|Version |[vV]ersion: )(\d+\.\d+\.\d+)`)
 	for _, path := range []string{"README.md", "docs/getting-started/install.md", "docs/testing/local-kms.md", "docs/testing/seed-files.md",
 		"docs/high-availability/kubernetes.md", "charts/keyward/Chart.yaml",
 		"docs/operations/production.md", "docs/high-availability/scale-out.md"} {
-		names := version.FindAllStringSubmatch(strings.Join(lines(t, path), "\n"), -1)
+		names := named.FindAllStringSubmatch(strings.Join(lines(t, path), "\n"), -1)
 		if len(names) == 0 {
 			t.Errorf("%s names no version", path)
 		}
 		for _, name := range names {
-			if name[1] != cli.Release {
-				t.Errorf("%s has %s; the release is %s", path, name[0], cli.Release)
+			if name[1] != version.Release {
+				t.Errorf("%s has %s; the release is %s", path, name[0], version.Release)
 			}
 		}
 	}

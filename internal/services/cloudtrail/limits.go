@@ -16,7 +16,7 @@ import (
 	"keyward/internal/base/rootkey"
 )
 
-// LimitsSetting has the Limits as a signedSetting. Releases up to 0.10.0 ignore it.
+// LimitsSetting has the Limits as a signedSetting.
 const LimitsSetting = "trail retention"
 
 // The range of Limits.Days.

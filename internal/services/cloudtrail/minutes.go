@@ -70,7 +70,7 @@ func (s *Service) Minutes(ctx context.Context, scope arn.Scope, last int64) (all
 
 // uncountedUntil returns the time of the newest event in Store.Uncounted, or zero.
 func (s *Service) uncountedUntil(ctx context.Context) (time.Time, error) {
-	if more, err := s.indexEarlier(ctx); err != nil || !more { // a node of an earlier release may have packed a moment ago
+	if more, err := s.indexEarlier(ctx); err != nil || !more {
 		return time.Time{}, err
 	}
 	newest, err := s.config.Store.Uncounted(ctx, 1)

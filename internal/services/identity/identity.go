@@ -94,7 +94,7 @@ const CacheKind = "iam"
 // Forget removes a record that another process has changed from the caches. It returns false for kinds of other services.
 func (s *Service) Forget(kind, ref string) bool {
 	if kind == CacheKind {
-		s.credentials.forget([]string{ref}) // empty if the process has an earlier release
+		s.credentials.forget([]string{ref})
 	}
 	return kind == CacheKind
 }

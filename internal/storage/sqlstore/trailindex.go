@@ -154,7 +154,6 @@ func (t Trail) countAtomically(ctx context.Context, g *indexGroup) (err error) {
 
 // countInSteps does the work of countAtomically in short transactions, for a database where all
 // other changes wait for them. Each stores its indexProgress, so that no use is counted twice.
-// Release 0.7.0 ignores the progress, and would count the uses of an interrupted batch again.
 func (t Trail) countInSteps(ctx context.Context, g *indexGroup) error {
 	newest := g.segments[len(g.segments)-1].Seq
 

@@ -24,7 +24,7 @@ func (a *Account) configuration(ctx context.Context, q Request) (oidc.Configurat
 	}
 	var stored operator.CheckIssuerOutput
 	if a.operator.Call(ctx, "CheckIssuer", &operator.CheckIssuerInput{ProviderId: new(identity.WithoutScheme(issuer))}, &stored) != nil {
-		return c, err // the provider is new, or the installation has an earlier release
+		return c, err // the provider is new
 	}
 	return verifier.For(oidc.Trust{Authorities: aws.ToString(stored.Authorities), Thumbprints: stored.Thumbprints}).Configuration(ctx, issuer)
 }
