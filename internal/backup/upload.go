@@ -159,8 +159,8 @@ func warnOfOwnKey(ctx context.Context, c installation.Config, object bucket.Obje
 	id := object.KMSKeyID[strings.LastIndexAny(object.KMSKeyID, "/:")+1:]
 
 	_ = inspect(ctx, c, func(i *installation.Installation) error {
-		keys, err := i.DB.KMS().WithID(ctx, id)
-		if len(keys) > 0 {
+		scopes, err := i.DB.ScopesOfKey(ctx, id)
+		if len(scopes) > 0 {
 			warning = fmt.Errorf("the bucket encrypts backups with this installation's key %s, "+
 				"so they would be lost with it: change the bucket's default encryption", id)
 		}

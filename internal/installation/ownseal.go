@@ -70,12 +70,9 @@ func requireOtherKMS(ctx context.Context, db *sqlstore.DB, name string) error {
 	if err != nil {
 		return nil // kmsseal reports it
 	}
-	_, err = db.KMS().Key(ctx, key.Scope(), strings.TrimPrefix(key.Resource, "key/"))
-	switch {
-	case err == nil:
+	scopes, err := db.ScopesOfKey(ctx, strings.TrimPrefix(key.Resource, "key/"))
+	if slices.Contains(scopes, key.Scope()) {
 		return fmt.Errorf("%w: %s is one of its KMS keys", ErrOwnKey, key)
-	case errors.Is(err, fault.ErrNotFound):
-		return nil
 	}
 	return err
 }

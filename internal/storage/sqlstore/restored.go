@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"keyward/internal/api/audit"
+	"keyward/internal/base/arn"
 	"keyward/internal/services/identity"
 	"keyward/internal/services/kms/keys"
 )
@@ -41,6 +42,16 @@ func (db *DB) CountKeys(ctx context.Context, storeID string) (keys int, err erro
 func (db *DB) KeyIDsInStore(ctx context.Context, storeID string) ([]string, error) {
 	const query = `SELECT id FROM kms_key WHERE store_id = ? AND store_id <> '' ORDER BY id`
 	return queryAll(ctx, db.read, scanValue[string], query, storeID)
+}
+
+// ScopesOfKey returns the scopes that have a key with an ID. It also works before a migration, because
+// it reads no other columns.
+func (db *DB) ScopesOfKey(ctx context.Context, id string) ([]arn.Scope, error) {
+	rows, err := db.read.QueryContext(ctx, `SELECT account, region FROM kms_key WHERE id = ?`, id)
+	return collect(rows, err, func(row scanner) (scope arn.Scope, err error) {
+		err = row.Scan(&scope.Account, &scope.Region)
+		return scope, err
+	})
 }
 
 // CountAllKeys returns the number of keys in all accounts and Regions.
