@@ -347,9 +347,26 @@ def hsm_materials(
 
 # Ciphertexts and key material
 
+NOT_A_CIPHERTEXT = "the ciphertext is truncated, or is not from a symmetric keyward key"
+
+
+def remove_frame(blob: bytes) -> tuple[bytes, bytes]:
+    """Return the frame of a blob in the aws format, and the rest in the compact layout."""
+    if not re.match(rb"\x01\x02[\x01-\x03]\x00\x78..[\x02\x03]", blob, re.DOTALL):
+        return b"", blob
+
+    if len(blob) < 57 or len(blob) != int.from_bytes(blob[5:7]):
+        raise ReaderError(NOT_A_CIPHERTEXT)
+    end = 57 + blob[56]
+    if any(blob[57:end]):
+        raise ReaderError(NOT_A_CIPHERTEXT)
+
+    return blob[:7], blob[7:56] + blob[end:]
+
 
 @dataclass(frozen=True)
 class Ciphertext:
+    frame: bytes
     header: bytes
     key_id: str
     material_prefix: str
@@ -360,12 +377,15 @@ class Ciphertext:
         """Parse a CiphertextBlob, in binary or in Base64 as the AWS CLI prints it."""
         with suppress(ValueError):
             blob = base64.b64decode("".join(decode_text(blob).split()), validate=True)
+
+        frame, blob = remove_frame(blob)
         if len(blob) < 33 + NONCE_SIZE + TAG_SIZE or blob[0] not in (1, 2, 3):
-            raise ReaderError("the ciphertext is truncated, or is not from a symmetric keyward key")
+            raise ReaderError(NOT_A_CIPHERTEXT)
 
         version = blob[0]
         key_id = uuid.UUID(bytes=blob[1:17])
         return Ciphertext(
+            frame=frame,
             header=blob[:33],
             key_id=f"mrk-{key_id.hex}" if version == 2 else str(key_id),
             material_prefix=blob[17:33].hex(),
@@ -377,7 +397,8 @@ class Ciphertext:
             return len(text.encode()).to_bytes(4) + text.encode()
 
         pairs = (field(name) + field(context[name]) for name in sorted(context, key=str.encode))
-        return self.header + field(identity) + len(context).to_bytes(4) + b"".join(pairs)
+        start = self.frame + self.header + field(identity)
+        return start + len(context).to_bytes(4) + b"".join(pairs)
 
 
 def stored_materials(

@@ -339,7 +339,7 @@ func TestMissingKeysStayHidden(t *testing.T) {
 
 		// Anybody can write a ciphertext of the first version, which has no mark.
 		for _, ciphertext := range [][]byte{existing, deleted} {
-			forged := append([]byte{1}, ciphertext[1:]...)
+			forged := append([]byte{1}, ciphertext[8:]...) // from the key ID on
 			p.failsWith("InvalidCiphertextException", team, &kms.DecryptInput{CiphertextBlob: forged})
 		}
 

@@ -75,7 +75,7 @@ func (s *site) rotate(key usedKey) usedKey {
 		return must.Value(s.kms().Encrypt(ctx, &kms.EncryptInput{KeyId: &key.id, Plaintext: []byte("a")}))(s.t).CiphertextBlob
 	}
 
-	const headerSize = 33
+	const headerSize = 40 // with the frame
 	earlier := encrypt()[:headerSize]
 	must.Value(s.kms().RotateKeyOnDemand(ctx, &kms.RotateKeyOnDemandInput{KeyId: &key.id}))(s.t)
 	wait.For(s.t, "the rotation", func() bool { return !bytes.HasPrefix(encrypt(), earlier) })

@@ -75,7 +75,8 @@ func TestCryptographyVectors(t *testing.T) {
 		v.check(t, "proof", entry.Proof)
 	})
 
-	t.Run("ciphertext", func(t *testing.T) { v.checkCiphertext(t, root) })
+	t.Run("ciphertext", func(t *testing.T) { v.checkCiphertext(t, root, keys.FormatCompact, "") })
+	t.Run("aws ciphertext", func(t *testing.T) { v.checkCiphertext(t, root, keys.FormatAWS, "aws ") })
 	t.Run("backup file", func(t *testing.T) { v.checkBackupFile(t, root, rootFile) })
 
 	t.Run("shares", func(t *testing.T) {
@@ -91,8 +92,9 @@ func TestCryptographyVectors(t *testing.T) {
 	})
 }
 
-func (v vectors) checkCiphertext(t *testing.T, root *rootkey.Ring) {
-	blob := must.Value(keys.ParseBlob(v.bytes("blob")))(t)
+// checkCiphertext checks the vector whose name is prefix and "blob".
+func (v vectors) checkCiphertext(t *testing.T, root *rootkey.Ring, format keys.Format, prefix string) {
+	blob := must.Value(keys.ParseBlob(v.bytes(prefix + "blob")))(t)
 	key := &keys.Key{
 		Scope:    must.Get(arn.Parse(v["identity"])).Scope(),
 		ID:       blob.Header.KeyID(),
@@ -107,12 +109,13 @@ func (v vectors) checkCiphertext(t *testing.T, root *rootkey.Ring) {
 	}
 
 	snapshot := must.Value(keys.NewRecords(nil, nil, nil).Prepare(key, nil))(t)
-	v.check(t, "blob", keys.NewMarker(root.Derive).Blob(snapshot, blob.Sealed))
+	frame := format.Frame(keys.FromPlaintext, len(v["plaintext"]))
+	v.check(t, prefix+"blob", must.Value(keys.NewMarker(root.Derive).Blob(frame, snapshot, blob.Sealed))(t))
 
 	var context map[string]string
 	must.Do(t, json.Unmarshal([]byte(v["context"]), &context))
-	aad := snapshot.Authenticated(&blob.Header, context)
-	v.check(t, "aad", aad)
+	v.check(t, "aad", snapshot.Authenticated(keys.Frame{}, &blob.Header, context))
+	aad := snapshot.Authenticated(blob.Frame, &blob.Header, context)
 
 	got, err := store.Open(t.Context(), key, &key.Material, aad, blob.Sealed)
 	if err != nil || string(got) != v["plaintext"] {

@@ -18,7 +18,9 @@ import (
 	"keyward/internal/api/audit"
 	"keyward/internal/base/arn"
 	"keyward/internal/base/fault"
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/services/kms"
+	"keyward/internal/services/kms/keys"
 )
 
 func TestEncryptThenDecrypt(t *testing.T) {
@@ -65,7 +67,9 @@ func TestAnyFlippedBitIsInvalidCiphertext(t *testing.T) {
 		w.encrypt(*w.createKey().KeyId, "attack at dawn", map[string]string{"a": "1"}),
 		w.encrypt(*w.createStoreKey().KeyId, "attack at dawn", map[string]string{"a": "1"}),
 	}
-	w.createKey() // so that other key IDs exist
+	compact := *w.createKey().KeyId
+	must.Do(t, w.setFormat(compact, keys.FormatCompact))
+	blobs = append(blobs, w.encrypt(compact, "attack at dawn", map[string]string{"a": "1"}))
 	rapid.Check(t, func(rt *rapid.T) {
 		blob := bytes.Clone(rapid.SampledFrom(blobs).Draw(rt, "blob"))
 		bit := rapid.IntRange(0, len(blob)*8-1).Draw(rt, "bit")
@@ -82,17 +86,17 @@ func TestCiphertextIsBoundToItsKey(t *testing.T) {
 	one, other := w.createKey(), w.createKey()
 	blob := w.encrypt(*one.KeyId, "x", nil)
 	theirs := w.encrypt(*other.KeyId, "x", nil)
-	swapped := append(bytes.Clone(theirs[:33]), blob[33:]...)
+	swapped := append(bytes.Clone(theirs[:56]), blob[56:]...) // up to the end of the mark
 	w.refused("Decrypt", &awskms.DecryptInput{CiphertextBlob: swapped}, "InvalidCiphertextException", "")
 	onlyID := bytes.Clone(blob)
-	copy(onlyID[1:17], theirs[1:17])
+	copy(onlyID[8:24], theirs[8:24])
 	w.refused("Decrypt", &awskms.DecryptInput{CiphertextBlob: onlyID}, "InvalidCiphertextException", "")
 	w.refused("Decrypt", &awskms.DecryptInput{CiphertextBlob: onlyID, KeyId: aws.String("x")}, "NotFoundException", "Invalid keyId 'x'")
 
 	w.refused("Decrypt", &awskms.DecryptInput{CiphertextBlob: blob, KeyId: other.KeyId}, "IncorrectKeyException",
 		"The key ID in the request does not identify a CMK that can perform this operation.")
 	nowhere := bytes.Clone(blob)
-	nowhere[5] ^= 1
+	nowhere[12] ^= 1
 	w.refused("Decrypt", &awskms.DecryptInput{CiphertextBlob: nowhere}, "InvalidCiphertextException", "")
 	for _, id := range []*string{one.KeyId, other.KeyId} {
 		w.refused("Decrypt", &awskms.DecryptInput{CiphertextBlob: nowhere, KeyId: id}, "InvalidCiphertextException", "")
@@ -163,6 +167,7 @@ func TestEventsKeepLegalContexts(t *testing.T) {
 func TestCiphertextByHand(t *testing.T) {
 	w := newWorld(t, kms.Limits{})
 	meta := w.createKey()
+	must.Do(t, w.setFormat(*meta.KeyId, keys.FormatCompact))
 	blob := w.encrypt(*meta.KeyId, "attack at dawn", map[string]string{"b": "2", "a": "1"})
 
 	record, err := w.store.Key(t.Context(), home, *meta.KeyId)
@@ -193,7 +198,8 @@ func TestCiphertextByHand(t *testing.T) {
 		t.Errorf("%q, %v", plain, err)
 	}
 
-	// Ciphertexts of the first version, without a mark, must still be accepted.
+	// Ciphertexts of the first version, without a mark, must still be accepted, also by a key with another format.
+	must.Do(t, w.setFormat(*meta.KeyId, keys.FormatAWS))
 	aad[0] = 1
 	unmarked := append(append(bytes.Clone(aad[:33]), nonce...), messageAEAD(t, material, nonce[:12]).Seal(nil, nonce[12:], plain, aad)...)
 	if got := w.decrypt(unmarked, map[string]string{"a": "1", "b": "2"}); got != string(plain) {
@@ -208,7 +214,7 @@ func TestMarks(t *testing.T) {
 	other := *w.createKey().KeyId
 	blob := w.encrypt(id, "x", nil)
 	forged := bytes.Clone(blob)
-	forged[1] ^= 1 // names another key, which does not exist
+	forged[8] ^= 1 // names another key, which does not exist
 	w.refused("Decrypt", &awskms.DecryptInput{CiphertextBlob: forged}, "InvalidCiphertextException", "")
 	w.refused("Decrypt", &awskms.DecryptInput{CiphertextBlob: forged, KeyId: &id}, "InvalidCiphertextException", "")
 	w.refused("Decrypt", &awskms.DecryptInput{CiphertextBlob: blob, KeyId: &other}, "IncorrectKeyException",

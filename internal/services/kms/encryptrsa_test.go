@@ -170,6 +170,6 @@ func TestCiphertextThatNamesAnAsymmetricKey(t *testing.T) {
 	w := newWorld(t, kms.Limits{})
 	blob := w.encrypt(*w.createKey().KeyId, "x", nil)
 	id := uuid.MustParse(*w.createKind(kind{spec: "ECC_NIST_P256", usage: "SIGN_VERIFY"}).KeyId)
-	copy(blob[1:], id[:])
+	copy(blob[8:], id[:])
 	w.refused("Decrypt", &awskms.DecryptInput{CiphertextBlob: blob}, "InvalidCiphertextException", "")
 }

@@ -79,6 +79,10 @@ func (db *DB) CheckRows(ctx context.Context, visit func(BadRow)) error {
 	}
 
 	for _, l := range db.allTables() {
+		if l == keyTable.layout && applied < formatMigration {
+			l = keysWithoutFormat()
+		}
+
 		err := db.walk(ctx, l, false, func(v verifier, page []row) error {
 			for _, r := range page {
 				if bad, err := v.examine(l, r); err != nil {

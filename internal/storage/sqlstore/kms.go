@@ -32,6 +32,7 @@ var keyTable = describe(
 			{"deletion_ms", asMillis(&k.DeletionDate)}, {"store_id", &k.StoreID}, {"policy", &k.Policy}, {"tags", (*tagPairs)(&k.Tags)},
 			{"material_id", &k.Material.ID}, {"wrapped", &k.Material.Wrapped}, {"backing_key_id", &k.Material.BackingKeyID},
 			{"primary_region", &k.PrimaryRegion}, {"details", (*detailsColumn)(k)}, {"due_ms", (*dueColumn)(k)},
+			{"ciphertext_format", &k.Format},
 		}
 	})
 

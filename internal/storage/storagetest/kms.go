@@ -97,6 +97,7 @@ func keyRoundTrip(t *testing.T, e engine[keys.Store]) {
 	eventful := newKey(here)
 	eventful.PendingWindow, eventful.Settles, eventful.Settled = 9, instant, types.KeyStateDisabled
 	eventful.Managed = true
+	full.Format = keys.FormatAWS
 	eventful.PrimaryRegion, eventful.Bound = "eu-west-1", map[string]string{"arn:aws:iam::111122223333:user/a": "AIDAA"}
 	eventful.Rotation = keys.Rotation{Enabled: true, Period: 90, Next: instant.AddDate(0, 0, 90), Started: instant, OnDemand: 3}
 	eventful.Material.State, eventful.Material.Description = types.KeyMaterialStateCurrent, "der Schlüssel"

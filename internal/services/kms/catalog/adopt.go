@@ -31,6 +31,9 @@ func (s *Service) AdoptKey(ctx context.Context, ref keys.KeyRef, policy string) 
 	}
 
 	return s.Records.Change(ctx, keys.ServiceEvent(now, "CreateKey", k), keys.OneKey(k), func(tx keys.Tx) error {
+		if err := k.ChooseFormat(tx); err != nil {
+			return err
+		}
 		return tx.InsertKey(k)
 	})
 }

@@ -106,7 +106,7 @@ func (s *Records) Alter(ctx context.Context, call *operation.Call, op string, se
 }
 
 // Related multi-Region keys form a family. They are separate records that share ID, material, spec, usage, origin and
-// rotation (AWS KMS Developer Guide, "Shared properties of multi-Region keys"). A change of a shared property updates
+// rotation (AWS KMS Developer Guide, "Shared properties of multi-Region keys"), and also the Format. A change of a shared property updates
 // all of them in one transaction. A single-Region key is a family of one.
 
 // errGrown is returned if a key has joined the family since its members were read to invalidate their cached copies.

@@ -16,7 +16,7 @@ import (
 	"keyward/internal/base/secret"
 )
 
-// A ciphertext of a symmetric key has this format:
+// A ciphertext of a symmetric key has these parts. FormatCompact has nothing else; for FormatAWS, see frame.go.
 //
 //	version (1) ‖ key id (16) ‖ material id (16) ‖ mark (16) ‖ result of Material.Seal
 //
@@ -34,7 +34,7 @@ const (
 	maxBlob = 6144
 )
 
-// Header is the beginning of a ciphertext.
+// Header names the key and the material of a ciphertext.
 type Header [headerSize]byte
 
 // ErrBlob is the cause if data is no ciphertext, or that of another kind of key.
@@ -68,6 +68,7 @@ func headerOf(k *Key, m *MaterialRecord) (h Header, err error) {
 
 // Blob is a parsed ciphertext.
 type Blob struct {
+	Frame  Frame
 	Header Header
 	mark   mark // zero if the version is unmarked
 	Sealed []byte
@@ -77,6 +78,9 @@ type Blob struct {
 func ParseBlob(b []byte) (c Blob, err error) {
 	if len(b) <= headerSize || len(b) > maxBlob || b[0] < unmarked || b[0] > singleRegion {
 		return c, ErrBlob
+	}
+	if hasFrame(b) {
+		return parseFramed(b)
 	}
 	c.Sealed = b[copy(c.Header[:], b):]
 	if b[0] == unmarked {
@@ -108,14 +112,18 @@ func (h *Header) KeyID() string {
 // MaterialIDPrefix returns the first half of the ID of the key material that the header names.
 func (h *Header) MaterialIDPrefix() string { return hex.EncodeToString(h[17:]) }
 
-// Authenticated returns the additional authenticated data of a ciphertext: header, the key's identity and the
+// Authenticated returns the additional authenticated data of a ciphertext: any frame, header, the key's identity and the
 // encryption context, sorted by key. Every part is preceded by its length, so different inputs have different results.
-func (s *Snapshot) Authenticated(h *Header, context map[string]string) []byte {
-	size := headerSize + len(s.identity) + 8*len(context) + 8
+func (s *Snapshot) Authenticated(f Frame, h *Header, context map[string]string) []byte {
+	size := frameSize + headerSize + len(s.identity) + 8*len(context) + 8
 	for k, v := range context {
 		size += len(k) + len(v)
 	}
-	out := append(make([]byte, 0, size), h[:]...)
+	out := make([]byte, 0, size)
+	if !f.isZero() {
+		out = append(out, f[:]...)
+	}
+	out = append(out, h[:]...)
 	out = AppendCounted(out, s.identity)
 	out = binary.BigEndian.AppendUint32(out, uint32(len(context)))
 	if len(context) == 0 {
@@ -172,10 +180,15 @@ func (m Marker) of(h *Header, known bool) (made mark) {
 }
 
 // Blob returns a new ciphertext under k with the result of Material.Seal.
-func (m Marker) Blob(k *Snapshot, sealed []byte) []byte {
+func (m Marker) Blob(f Frame, k *Snapshot, sealed []byte) ([]byte, error) {
+	if !f.isZero() {
+		c := Blob{Frame: f, Header: k.Header, mark: *m.current(k), Sealed: sealed}
+		return c.encodeFramed()
+	}
+
 	blob := make([]byte, 0, headerSize+markSize+len(sealed))
 	blob = append(append(blob, k.Header[:]...), m.current(k)[:]...)
-	return append(blob, sealed...)
+	return append(blob, sealed...), nil
 }
 
 // current returns the mark of new ciphertexts under k. It is computed once per snapshot.

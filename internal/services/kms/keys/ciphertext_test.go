@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"keyward/internal/keywardtest/must"
 )
 
 func FuzzParseBlob(f *testing.F) {
@@ -13,6 +15,8 @@ func FuzzParseBlob(f *testing.F) {
 	f.Add(append([]byte{unmarked}, make([]byte, 100)...))
 	f.Add(append([]byte{multiRegion}, make([]byte, 100)...))
 	f.Add(make([]byte, maxBlob+1))
+	f.Add(must.Get(framed(FromPlaintext, 1, boxOverhead)))
+	f.Add(must.Get(framed(FromKeySpec, 300, boxOverhead)))
 	f.Fuzz(func(t *testing.T, blob []byte) {
 		c, err := ParseBlob(blob)
 		if err != nil {
@@ -22,6 +26,9 @@ func FuzzParseBlob(f *testing.F) {
 		whole := append(h[:], sealed...)
 		if h[0] != unmarked {
 			whole = append(append(h[:], c.mark[:]...), sealed...)
+		}
+		if !c.Frame.isZero() {
+			whole = must.Value(c.encodeFramed())(t)
 		}
 		if !bytes.Equal(whole, blob) || len(sealed) == 0 || len(blob) > maxBlob {
 			t.Errorf("%x was parsed into %x and %x", blob, h, sealed)
@@ -44,7 +51,7 @@ func TestAuthenticatedIsInjective(t *testing.T) {
 			same = same && ok && other == v
 		}
 		k, h := Snapshot{identity: "arn"}, Header{}
-		if equal := bytes.Equal(k.Authenticated(&h, a), k.Authenticated(&h, b)); equal != same {
+		if equal := bytes.Equal(k.Authenticated(Frame{}, &h, a), k.Authenticated(Frame{}, &h, b)); equal != same {
 			t.Fatalf("%v and %v: equal %v", a, b, equal)
 		}
 	})

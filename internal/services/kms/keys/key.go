@@ -45,6 +45,8 @@ type Key struct {
 	Managed bool
 	// PrimaryRegion is the Region of the primary key of a multi-Region key; empty for single-Region keys.
 	PrimaryRegion string
+	// Format is that of new ciphertexts. It is zero unless HasFormat.
+	Format Format
 }
 
 // ARN returns the ARN of the key.

@@ -28,6 +28,9 @@ type Store interface {
 	TaggedKeys(ctx context.Context, scope arn.Scope, after string, limit int) ([]TaggedKey, error)
 	// CountKeys returns the number of keys in a scope. Its cost must not depend on that number.
 	CountKeys(ctx context.Context, scope arn.Scope) (int, error)
+	// CountCompactKeys returns the number of keys in all scopes that write ciphertexts in FormatCompact. It
+	// reads all keys, and does not verify integrity tags.
+	CountCompactKeys(ctx context.Context) (int, error)
 	// Aliases returns up to limit aliases with names greater than after, in ascending order. If keyID is not empty, it
 	// returns only aliases of that key.
 	Aliases(ctx context.Context, scope arn.Scope, keyID, after string, limit int) ([]Alias, error)
@@ -133,6 +136,8 @@ type Tx interface {
 	Replaces(kind, ref string) error
 	// NoteKnownSecret records that the installation has had a secret that people know since then. An earlier record stays.
 	NoteKnownSecret(since time.Time) error
+	// UpgradeFinished reports whether the nodes of older releases are shut out for good.
+	UpgradeFinished() (bool, error)
 	// AddEvent stores another event in addition to the one passed to Change.
 	AddEvent(*audit.Event) error
 }

@@ -251,6 +251,9 @@ func (s *Service) storeKey(ctx context.Context, call *operation.Call, k *keys.Ke
 	}
 	err = s.Records.Change(ctx, call.Event, keys.OneKey(k), func(tx keys.Tx) error {
 		call.Event.Response.Add("keyMetadata", keys.MetadataMembers(metadata))
+		if err := k.ChooseFormat(tx); err != nil {
+			return err
+		}
 		if g.ID != "" || k.Material.Known {
 			return s.insertGiven(tx, k)
 		}

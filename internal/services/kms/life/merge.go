@@ -68,6 +68,9 @@ const (
 	ErrNoKeyStore Obstacle = "its custom key store does not exist; " +
 		"restore the backup as a separate installation, and decrypt your data there"
 	ErrExternalKeyInUse Obstacle = "another KMS key uses its external key"
+
+	ErrOlderNodes Obstacle = "nodes of the previous release cannot use its ciphertext format; " +
+		"finish the upgrade first"
 )
 
 // Merged is the result of Merge.

@@ -121,6 +121,7 @@ func (s *Service) replica(ctx context.Context, call *operation.Call, in *kms.Rep
 func share(k, primary *keys.Key) {
 	k.Spec, k.Usage, k.Origin, k.PrimaryRegion = primary.Spec, primary.Usage, primary.Origin, primary.PrimaryRegion
 	k.Rotation = primary.Rotation
+	k.Format = primary.Format
 	copyRecords(k, primary)
 }
 

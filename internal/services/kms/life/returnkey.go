@@ -175,6 +175,12 @@ func storeMerged(tx keys.Tx, family []*keys.Key, m Merged, now time.Time) error 
 		return nil
 	}
 
+	if err := requireFormat(tx, m.Key.Format); errors.Is(err, fault.ErrUpgradeUnfinished) {
+		return ErrOlderNodes
+	} else if err != nil {
+		return err
+	}
+
 	switch err := tx.ReinstateKey(m.Key, now); {
 	case errors.Is(err, fault.ErrNotFound):
 		return ErrNoKeyStore

@@ -75,7 +75,11 @@ func (s *Service) dataKey(
 	if d.plaintext, err = s.Material.Of(call, d.key.Key).Random(ctx, d.key.Key, size); err != nil {
 		return d, exception.Internal("drawing a data key", err)
 	}
-	if d.blob, err = s.seal(ctx, call, d.key, in.EncryptionContext, d.plaintext); err != nil {
+	source := keys.FromKeySpec
+	if in.NumberOfBytes != nil {
+		source = keys.FromNumberOfBytes
+	}
+	if d.blob, err = s.seal(ctx, call, d.key, source, in.EncryptionContext, d.plaintext); err != nil {
 		clear(d.plaintext)
 		return d, err
 	}

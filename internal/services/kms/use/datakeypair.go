@@ -81,7 +81,7 @@ func (s *Service) dataKeyPair(
 	if p.private, p.public, err = s.Material.Default.GeneratePair(ctx, types.KeySpec(in.KeyPairSpec)); err != nil {
 		return p, exception.Internal("making a data key pair", err)
 	}
-	if p.blob, err = s.seal(ctx, call, p.key, in.EncryptionContext, p.private.Expose()); err != nil {
+	if p.blob, err = s.seal(ctx, call, p.key, keys.FromKeySpec, in.EncryptionContext, p.private.Expose()); err != nil {
 		p.private.Wipe()
 		return p, err
 	}

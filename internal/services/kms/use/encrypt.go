@@ -105,7 +105,7 @@ func (s *Service) encryptWith(
 	ctx context.Context, call *operation.Call, k *keys.Snapshot, algorithm types.EncryptionAlgorithmSpec, context map[string]string, plaintext []byte,
 ) (out []byte, err error) {
 	if algorithm == symmetric {
-		return s.seal(ctx, call, k, context, plaintext)
+		return s.seal(ctx, call, k, keys.FromPlaintext, context, plaintext)
 	}
 	err = s.Material.Default.WithPrivateKey(ctx, k.Key, func(key *keyspec.Key) error {
 		out, err = key.Encrypt(algorithm, plaintext)
@@ -122,7 +122,7 @@ func (s *Service) decryptWith(
 	ctx context.Context, call *operation.Call, p parsed, algorithm types.EncryptionAlgorithmSpec, context map[string]string,
 ) (out []byte, err error) {
 	if algorithm == symmetric {
-		return s.open(ctx, call, p.key, &p.Header, p.Sealed, context)
+		return s.open(ctx, call, p.key, &p.Blob, context)
 	}
 	err = s.Material.Default.WithPrivateKey(ctx, p.key.Key, func(key *keyspec.Key) error {
 		out, err = key.Decrypt(algorithm, p.Sealed)

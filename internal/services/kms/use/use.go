@@ -123,21 +123,24 @@ func recordMaterial(call *operation.Call, k *keys.Snapshot, m *keys.MaterialReco
 }
 
 // seal encrypts plaintext with k and authenticates the encryption context.
-func (s *Service) seal(ctx context.Context, call *operation.Call, k *keys.Snapshot, context map[string]string, plaintext []byte) ([]byte, error) {
-	sealed, err := s.Material.Of(call, k.Key).Seal(ctx, k.Key, k.Authenticated(&k.Header, context), plaintext)
+func (s *Service) seal(
+	ctx context.Context, call *operation.Call, k *keys.Snapshot, source keys.Source, context map[string]string, plaintext []byte,
+) ([]byte, error) {
+	frame := k.Format.Frame(source, len(plaintext))
+	sealed, err := s.Material.Of(call, k.Key).Seal(ctx, k.Key, k.Authenticated(frame, &k.Header, context), plaintext)
 	if err != nil {
 		return nil, exception.Internal("encrypting", err)
 	}
-	return s.Marks.Blob(k, sealed), nil
+	return s.Marks.Blob(frame, k, sealed)
 }
 
 // open decrypts the result of seal. The header names k.
-func (s *Service) open(ctx context.Context, call *operation.Call, k *keys.Snapshot, h *keys.Header, sealed []byte, context map[string]string) ([]byte, error) {
-	m := k.MaterialOf(h)
+func (s *Service) open(ctx context.Context, call *operation.Call, k *keys.Snapshot, c *keys.Blob, context map[string]string) ([]byte, error) {
+	m := k.MaterialOf(&c.Header)
 	if m == nil {
 		return nil, exception.InvalidCiphertext(keys.ErrBlob) // the key does not have this material
 	}
-	plaintext, err := s.Material.Of(call, k.Key).Open(ctx, k.Key, m, k.Authenticated(h, context), sealed)
+	plaintext, err := s.Material.Of(call, k.Key).Open(ctx, k.Key, m, k.Authenticated(c.Frame, &c.Header, context), c.Sealed)
 	if errors.Is(err, keys.ErrBadCiphertext) {
 		return nil, exception.InvalidCiphertext(err)
 	}
