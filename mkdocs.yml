@@ -63,6 +63,7 @@ nav:
   - Keys and integrations:
       - docs/keys/use-keys.md
       - docs/keys/key-lifecycle.md
+      - docs/keys/ciphertext-formats.md
       - docs/keys/clients.md
       - docs/keys/migrate-from-aws-kms.md
       - docs/keys/kubernetes-vault-s3.md

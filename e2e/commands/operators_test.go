@@ -86,6 +86,7 @@ func TestOperatorsCalls(t *testing.T) {
 		{"ListKeyAccess", &api.ListKeyAccessInput{KeyId: aws.String("1234abcd-12ab-34cd-56ef-1234567890ab")}, "NotFoundException"},
 		{"ListLockedKeys", &api.ListLockedKeysInput{}, ""},
 		{"ResetKeyPolicy", &api.ResetKeyPolicyInput{Request: []byte("none")}, "AccessDeniedException"},
+		{"SetCiphertextFormat", &api.SetCiphertextFormatInput{KeyId: "alias/none", Format: "aws"}, "NotFoundException"},
 		{"TraceCiphertext", &api.TraceCiphertextInput{Token: []byte("none")}, "AccessDeniedException"},
 		{"ListUserActivity", &api.ListUserActivityInput{}, ""},
 		{"ListAdministrators", &api.ListAdministratorsInput{}, ""},

@@ -128,7 +128,9 @@ func (f *filler) fill() {
 		f.users()
 		f.otherAccount()
 	}
+	f.bothFormats("formats", nil)
 	if *kind == "sqlite" || *kind == "postgres" {
+		f.bothFormats("formats in the key store", f.inStore())
 		f.storeKeys()
 		f.hsmUsers()
 		f.deletedCluster()
@@ -207,6 +209,21 @@ func (f *filler) rotated() (id string) {
 	f.call("", "EnableKeyRotation", members{"KeyId": app})
 	f.call("", "CreateAlias", members{"AliasName": "alias/app", "TargetKeyId": app})
 	return app
+}
+
+// bothFormats leaves a key in the compact format, and saves its ciphertexts of both formats, with
+// every prefix. All other keys have the format of AWS.
+func (f *filler) bothFormats(name string, more members) {
+	f.t.Helper()
+	key := f.createUsed(name, more)
+
+	for _, input := range []members{{"KeyId": key, "KeySpec": "AES_256"}, {"KeyId": key, "NumberOfBytes": 1024}} {
+		out := f.call("", "GenerateDataKey", input)
+		f.keep(name, "", "Decrypt", members{"CiphertextBlob": out["CiphertextBlob"]}, members{"Plaintext": out["Plaintext"]})
+	}
+
+	f.i.Shell("", "keyward admin key set-format compact "+key, "")
+	f.use(name, "", key)
 }
 
 // rotate rotates a key and waits for its new material.

@@ -45,6 +45,8 @@ func TestReaderOnCurrentVersion(t *testing.T) {
 	f.rotated()
 	f.imported()
 	f.replicas()
+	f.bothFormats("formats", nil)
+	f.bothFormats("formats in the key store", f.inStore())
 	f.createUsed("key store", f.inStore())
 
 	// UTF-8 and UTF-16 sort the last two names differently.
@@ -61,6 +63,7 @@ func TestReaderOnCurrentVersion(t *testing.T) {
 	}
 	kinds := []string{
 		"app", "rotated", "imported", "second material", "multi-Region", "replica", "key store", "context",
+		"formats", "formats in the key store",
 	}
 	checkReader(t, backup(), f.saved, kinds...)
 

@@ -32,7 +32,7 @@ type adminCommand struct {
 	Seed          access.SeedCommand    `cmd:"" group:"accounts" help:"Create the keys, users and roles defined in a seed file."`
 	SeedSchema    access.SeedSchema     `cmd:"" group:"accounts" help:"Print the JSON Schema for seed files."`
 	Explain       access.ExplainCommand `cmd:"" group:"accounts" help:"Explain why a request would be allowed or denied."`
-	Key           access.KeyCommand     `cmd:"" group:"accounts" help:"List KMS keys, show who can use one, or reset its policy."`
+	Key           access.KeyCommand     `cmd:"" group:"accounts" help:"List KMS keys, show their users, or change policy or format."`
 	TransferAdmin access.TransferAdmin  `cmd:"" group:"accounts" help:"Replace the initial access key with your own admin user."`
 	OpenSession   access.OpenSession    `cmd:"" group:"accounts" help:"Use a seal to work in another account for an hour."`
 	Recover       access.RecoverCommand `cmd:"" group:"accounts" help:"Create a root user access key if you are locked out."`

@@ -62,6 +62,14 @@ keyward admin key list --all --access --csv
 keyward admin key list --unused-days 90
 `,
 
+	"admin key set-format": `
+# Show which keys would be switched
+keyward admin key set-format aws --all --dry-run
+
+# Switch one key back to shorter ciphertexts
+keyward admin key set-format compact alias/billing
+`,
+
 	"doctor": `
 # Check the installation and all key stores
 keyward doctor

@@ -22,6 +22,7 @@ var requiredArguments = map[string]string{
 	"admin issuer-ca":        "--issuer https://localhost",
 	"admin key access":       "alias/app",
 	"admin key reset-policy": "alias/app",
+	"admin key set-format":   "aws alias/app",
 	"admin restore":          "missing.kwb --check",
 	"admin seed":             "missing.yaml --check",
 	"admin locate-key":       "alias/app",

@@ -73,7 +73,7 @@ const exitStatuses = `
 | %d | doctor | a key store or the installation is at risk |
 | %d | doctor | no problem was found, but some checks could not run |
 | %d | admin backup | the backup was written, but contains corrupted records or may be missing a cluster's newest keys |
-| %d | admin key list | the list is incomplete |
+| %d | admin key list, admin key set-format --all | the list of keys is incomplete |
 | %d | device check, xks-proxy, and any command that uses --seal | a device rejected the PIN or has one attempt left, or a cluster rejected the password; do not rerun the command unchanged |
 | %d | dev | the command after -- cannot be executed |
 | %d | dev | the command after -- was not found |

@@ -165,7 +165,7 @@ func (v *inventory) addScope(ctx context.Context, scope arn.Scope, after string)
 		}
 		if len(page.Unreadable) > 0 {
 			v.Log.Error("the key inventory lacks keys", "count", len(page.Unreadable), "error", page.Unreadable[0])
-			v.addGap(scope, gapUnreadable)
+			v.addGap(scope, GapUnreadable)
 		}
 
 		if err := v.addKeys(ctx, scope, page.Keys); err != nil {

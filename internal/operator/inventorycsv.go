@@ -23,7 +23,7 @@ type csvColumn struct {
 	text     func(*InventoryKey) string
 }
 
-// csvColumns ends with the columns about access.
+// csvColumns has later additions at the end, because scripts may count columns.
 var csvColumns = []csvColumn{
 	{"KeyArn", "", func(k *InventoryKey) string { return k.KeyArn }},
 	{"Account", "", func(k *InventoryKey) string { return k.Account }},
@@ -49,6 +49,8 @@ var csvColumns = []csvColumn{
 	whoColumn("CanDecrypt", func(p InventoryPrincipal) string { return p.Decrypt }),
 	whoColumn("CanManage", func(p InventoryPrincipal) string { return p.Manage }),
 	{"SharedWith", UnknownAccess, func(k *InventoryKey) string { return csvList(k.Access.SharedWith) }},
+
+	{"CiphertextFormat", "", func(k *InventoryKey) string { return aws.ToString(k.CiphertextFormat) }},
 }
 
 func whoColumn(name string, ability func(InventoryPrincipal) string) csvColumn {

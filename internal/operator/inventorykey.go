@@ -30,6 +30,7 @@ type InventoryKey struct {
 	CustomKeyStoreId *string
 	CreationDate     time.Time
 	DeletionDate     *time.Time
+	CiphertextFormat *string // nil unless keys.Key.HasFormat
 
 	RotationPeriodInDays *int64 // nil unless the key rotates automatically
 	NextRotationDate     *time.Time
@@ -56,14 +57,16 @@ const (
 const (
 	gapDeniedRegions = "deniedRegions"
 	gapHiddenKeys    = "hiddenKeys"
-	gapUnreadable    = "unreadableRecords"
 	gapNotObserved   = "notObserved"
 )
+
+// GapUnreadable is the reason for a gap that corrupted records have caused.
+const GapUnreadable = "unreadableRecords"
 
 var gapMessages = map[string]string{
 	gapDeniedRegions: "Regions in which you lack kms:ListKeys are omitted",
 	gapHiddenKeys:    "keys on which you lack kms:DescribeKey are omitted",
-	gapUnreadable:    "some keys or aliases could not be read; run keyward admin records check",
+	GapUnreadable:    "some keys or aliases could not be read; run keyward admin records check",
 	gapNotObserved:   "some keys are omitted because their usage is unknown for part of the period, for example before a restore",
 	UnknownAliases:   "the aliases of some keys are unknown; they require kms:ListAliases",
 	UnknownTags:      "the tags of some keys are unknown; they require kms:ListResourceTags",
@@ -112,7 +115,7 @@ func (v *inventory) readDetails(ctx context.Context, scope arn.Scope, all []*key
 
 	aliases, err := store.AliasesOfKeys(ctx, scope, first, last)
 	if errors.Is(err, fault.ErrDamaged) {
-		v.addGap(scope, gapUnreadable)
+		v.addGap(scope, GapUnreadable)
 	} else if err != nil {
 		return nil, err
 	}
@@ -133,6 +136,9 @@ func (v *inventory) describe(ctx context.Context, k *keys.Snapshot, details *key
 		KeySpec: string(k.Spec), KeyUsage: string(k.Usage), KeyManager: string(metadata.KeyManager),
 		Origin: string(k.Origin), CustomKeyStoreId: metadata.CustomKeyStoreId,
 		CreationDate: k.Created, DeletionDate: metadata.DeletionDate,
+	}
+	if k.HasFormat() {
+		item.CiphertextFormat = new(k.Format.String())
 	}
 	known := func(property string, readable bool) bool {
 		if !readable {

@@ -348,6 +348,7 @@ func (g *Groups) table() []operation.Row {
 		setCurrent(operation.Read("TraceCiphertext", g.Keys.traceCiphertext, "AccountId")),
 		setCurrent(operation.Write("ReturnKeys", g.Keys.returnKeys, "DryRun", "Username")),
 		setCurrent(operation.Write("ResetKeyPolicy", g.Keys.resetKeyPolicy)),
+		inAccount(setCurrent(operation.Write("SetCiphertextFormat", g.Keys.setCiphertextFormat, "KeyId", "Format", "DryRun"))),
 		operation.Write("ForgetBackupFiles", g.Installation.forgetBackupFiles, "FileIds"),
 		operation.Write("PurgeDeletedKeys", g.Keys.purgeDeletedKeys),
 		operation.Write("ForgetMachine", g.HSMs.forgetMachine, "Machine", "AcceptLoss"),

@@ -67,6 +67,11 @@ func (s *DoctorService) checkInstallation(ctx context.Context, c *operation.Call
 		production.CallerKey = c.Caller.AccessKeyID
 		further = diagnosis.ExamineProduction(facts, production)
 	}
+	compactKeys, err := s.Keys.Access.Store.CountCompactKeys(ctx)
+	if err != nil { // a recommendation must not hide the checks
+		s.Log.Warn("the keys with the compact ciphertext format cannot be counted", "error", err)
+	}
+	further = append(further, diagnosis.RecommendAWSFormat(facts, compactKeys)...)
 	out := &CheckInstallationOutput{Checks: append(checks, further...), OwnerFlags: facts.OwnerFlags()}
 	for _, seal := range facts.TriedSeals() {
 		out.TriedSeals = append(out.TriedSeals, seal.Name)

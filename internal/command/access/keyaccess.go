@@ -22,6 +22,7 @@ type KeyCommand struct {
 	List        keyListCommand     `cmd:"" help:"List the KMS keys of all Regions, with rotation and last use."`
 	Access      keyAccessCommand   `cmd:"" help:"Show who can use a KMS key, and who has used it."`
 	ResetPolicy resetPolicyCommand `cmd:"" help:"Reset the policy of a KMS key that nobody can manage."`
+	SetFormat   setFormatCommand   `cmd:"" help:"Switch KMS keys to the ciphertext format of AWS KMS, or back."`
 }
 
 // keyAccessCommand is `keyward admin key access`.

@@ -2,12 +2,15 @@ package access
 
 import (
 	"bufio"
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"keyward/internal/base/arn"
 	"keyward/internal/base/terminal"
@@ -36,6 +39,7 @@ func (t *keyTable) add(k *operator.InventoryKey) {
 		unlessUnknown(operator.UnknownAliases, firstNames(k.Aliases, 1)),
 		stateText(k),
 		k.KeySpec,
+		cmp.Or(aws.ToString(k.CiphertextFormat), "-"),
 		unlessUnknown(operator.UnknownRotation, rotationText(k)),
 		lastUseText(k),
 	}
@@ -52,7 +56,7 @@ func (t *keyTable) print(stdout io.Writer) error {
 		return err
 	}
 
-	header := []string{"KEY", "ALIAS", "STATE", "SPEC", "ROTATION", "LAST USE"}
+	header := []string{"KEY", "ALIAS", "STATE", "SPEC", "FORMAT", "ROTATION", "LAST USE"}
 	if t.withAccess {
 		header = append(header, "CAN USE", "CAN MANAGE", "SHARED WITH")
 	}

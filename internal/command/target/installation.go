@@ -355,6 +355,8 @@ var lists = map[string]string{
 	"ConfirmLostChanges": "keyward admin lost-changes",
 	"RevokeSessions":     "aws iam list-roles",
 	"ReadmitPerson":      "keyward admin sign-in list",
+
+	"SetCiphertextFormat": "keyward admin key list",
 }
 
 const listHSMs = "aws cloudhsmv2 describe-clusters --query 'Clusters[].Hsms[].HsmId'"

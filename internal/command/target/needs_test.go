@@ -30,7 +30,7 @@ var destructive = []string{
 	"admin recover --replace", "admin backup --close", "admin locate-key --forget-missing-files", "admin mute-backup-warnings",
 	"admin seal add", "admin seal remove", "admin rotate-root-key --enable-integrity", "admin replace-secrets",
 	"admin trail repair --confirm", "admin trail remove --confirm",
-	"admin key reset-policy --force", "admin key reset-policy --policy",
+	"admin key reset-policy --force", "admin key reset-policy --policy", "admin key set-format --all",
 }
 
 func TestDestructiveCommandsSaySo(t *testing.T) {

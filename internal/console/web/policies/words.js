@@ -261,6 +261,7 @@ export const actions = [
   "keyward:ReturnKeys",
   "keyward:RevokeSessions",
   "keyward:RotateRootKey",
+  "keyward:SetCiphertextFormat",
   "keyward:TestKeyStore",
   "keyward:TraceCiphertext",
   "kms:CancelKeyDeletion",
