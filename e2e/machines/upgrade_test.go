@@ -67,8 +67,10 @@ func TestRollingUpgrade(t *testing.T) {
 	}
 
 	t.Log("the new version is installed, but not running")
-	sh(nodes[0], `back_up before.kwb
-		"$RELEASED" admin restore before.kwb --check --seal-key "$SEAL_KEY"`)
+	sh(nodes[0], `"$CURRENT" admin recover --database "$DATABASE" --seal-key "$SEAL_KEY" >/dev/null
+		back_up before.kwb
+		"$RELEASED" admin restore before.kwb --check --seal-key "$SEAL_KEY"
+		CURRENT=$RELEASED back_up released.kwb`)
 
 	t.Log("halfway")
 	upgrade(nodes[0])

@@ -35,7 +35,7 @@ type shared struct {
 }
 
 func (s shared) start(ctx context.Context, i *Installation) error {
-	node, err := s.join(ctx)
+	node, err := s.joinAs(ctx, s.Mode != Start)
 	if err != nil {
 		return err
 	}
@@ -79,8 +79,11 @@ func (s shared) read(ctx context.Context) (*sqlstore.DB, error) {
 // readTime limits the check of a database's user. Without it, a start would wait for ever at a server that stops answering.
 const readTime = 15 * time.Second
 
-// join opens the database for writing, unless it belongs to `keyward up`.
-func (s shared) join(ctx context.Context) (*postgres.Node, error) {
+// join is joinAs for a command.
+func (s shared) join(ctx context.Context) (*postgres.Node, error) { return s.joinAs(ctx, true) }
+
+// joinAs opens the database for writing, unless it belongs to `keyward up`.
+func (s shared) joinAs(ctx context.Context, command bool) (*postgres.Node, error) {
 	limited, cancel := context.WithTimeout(ctx, readTime)
 	defer cancel()
 	err := readDatabase(limited, s.Database, func(db *sqlstore.DB) error { return requireUser(limited, db, UsedByServe) })
@@ -90,7 +93,7 @@ func (s shared) join(ctx context.Context) (*postgres.Node, error) {
 	if err != nil && !errors.Is(err, sqlstore.ErrEmpty) {
 		return nil, err
 	}
-	return postgres.Join(ctx, s.Database, postgres.NodeOptions{Events: s.Events, Log: s.Log})
+	return postgres.Join(ctx, s.Database, postgres.NodeOptions{Events: s.Events, Log: s.Log, Command: command})
 }
 
 // readServed calls read with the database. It returns ErrNeverServed if the tables or a setting are missing.

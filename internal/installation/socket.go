@@ -111,7 +111,7 @@ func (i *Installation) Answer(ctx context.Context, c *net.UnixConn, s Server) er
 	}
 	if request, err := i.Root.Open(forOwner, sealed); err == nil {
 		var user HostUser
-		_ = json.Unmarshal(request, &user) // 0.6.0 sends an empty request
+		_ = json.Unmarshal(request, &user) // the user only appears in the audit log
 		session, refused := i.OwnerSession(ctx, s.Accounts, user)
 		reply, err := sealJSON(i.Root, forSession, session)
 		return sendReply(c, reply, errors.Join(refused, err))

@@ -194,10 +194,7 @@ func (n *node) openData(ctx context.Context) error {
 		return err
 	}
 	n.graces = n.data.Node
-
-	// After a database outage, Tidy can remove older nodes just before they reconnect. In this order,
-	// they have until the next run to join again.
-	n.tidying = append(n.tidying, n.finishUpgrade, n.data.Node.Tidy)
+	n.tidying = append(n.tidying, n.data.Node.Tidy, n.finishUpgrade)
 	return n.finishUpgrade(ctx)
 }
 

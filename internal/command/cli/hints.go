@@ -62,6 +62,10 @@ func HintFor(err error, args []string) string {
 	if h, ok := errors.AsType[hinted](err); ok {
 		return h.hint
 	}
+	if sqlstore.LacksColumn(err) {
+		return "the database is still that of an earlier version: start a server of this version first, " +
+			"or use the earlier version's command"
+	}
 	if errors.Is(err, sqlstore.ErrNewSchema) {
 		return "install the newer version, or restore the backup from before the upgrade: " +
 			"docs/operations/upgrading.md#go-back"

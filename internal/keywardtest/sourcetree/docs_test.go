@@ -14,6 +14,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"keyward/internal/base/version"
 )
 
 func TestChangelogNamesTheRelease(t *testing.T) {

@@ -54,8 +54,11 @@ func From(ctx context.Context) (Lease, bool) {
 // Unfenced hides the lease from work that is correct even if two nodes do it. Its transactions then
 // do not lock the lease, so a long one cannot delay the renewal.
 func Unfenced(work func(context.Context)) func(context.Context) {
-	return func(ctx context.Context) { work(context.WithValue(ctx, contextKey{}, nil)) }
+	return func(ctx context.Context) { work(Without(ctx)) }
 }
+
+// Without is Unfenced for a single call.
+func Without(ctx context.Context) context.Context { return context.WithValue(ctx, contextKey{}, nil) }
 
 // Work is done by one node at a time, until its context ends. The names of leases have one meaning in all versions of the program.
 type Work map[string]func(context.Context)

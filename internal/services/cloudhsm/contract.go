@@ -112,7 +112,7 @@ type Backup struct {
 	// NeverExpires exempts the backup from the retention policy.
 	NeverExpires bool `json:"neverExpires,omitempty"`
 	// Interim marks a backup that was made for a backup file and that nobody has used through the CloudHSM API. It ends as soon as the next
-	// backup has all its contents. A node of 0.4.0 drops the mark, and the backup stays.
+	// backup has all its contents.
 	Interim bool `json:"interim,omitempty"`
 	// Reused is when the backup last stood in for a new one, because the cluster had not changed.
 	Reused time.Time `json:"reused,omitzero"`

@@ -26,8 +26,8 @@ type cursor struct {
 	low     int64 // no segment before this one has this part or a later one, now or after a merge
 	excused int64 // the reader knows that parts up to this one may have been pruned
 	restore int64 // the hash of the installation's last restore
-	// check is twice the hash of the parts before this one (see shape), plus 1 if the page was full. Nodes of 0.4.0 accept no further
-	// field. They take every value but 0 for a full page, and return 0 or 1.
+	// check is twice the hash of the parts before this one (see shape), plus 1 if the page was full.
+	// Stored cursors may have only 0 or 1.
 	check int64
 }
 

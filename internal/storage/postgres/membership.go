@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"sync/atomic"
 
-	"keyward/internal/base/version"
 	"keyward/internal/nodes/follow"
 	"keyward/internal/storage/sqlstore"
 )
@@ -69,9 +68,7 @@ func (m *membership) rejoin(ctx context.Context) error {
 		return fmt.Errorf("%w, and the installation is now closed", follow.ErrRemoved)
 	}
 	key := cmp.Or(m.clientKey.Load(), &clientKey{proof: []byte{}})
-	_, err = tx.ExecContext(ctx, `INSERT INTO node (id, release, schema, seal, trial, client_key, proof)
-		VALUES (?, ?, ?, ?, ?, ?, ?) ON CONFLICT DO NOTHING`,
-		m.engine.id, version.Release, newestMigration, m.seal.Load(), m.selfCheck.Load(), key.fingerprint, key.proof)
+	err = m.engine.insertRow(ctx, tx, m.seal.Load(), m.selfCheck.Load(), *key)
 	if err == nil {
 		_, err = tx.ExecContext(ctx, openBatches, m.engine.id)
 	}

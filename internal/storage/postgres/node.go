@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/pressly/goose/v3/database"
 
 	"keyward/internal/base/version"
 	"keyward/internal/nodes/follow"
@@ -87,6 +89,9 @@ type NodeOptions struct {
 	// Events configures the writing of events.
 	Events events.RecorderOptions
 	Log    *slog.Logger
+	// Command leaves the last release's schema unchanged. A migration ends that release's backups, so
+	// only a node that starts may begin an upgrade.
+	Command bool
 }
 
 // joinTime limits each step of Join, except for migrations.
@@ -107,7 +112,7 @@ func Join(ctx context.Context, url string, o NodeOptions) (_ *Node, err error) {
 	reading.OnPgError = config.OnPgError // its connections are lent for changes, too
 	shared := &lender{servers: servers, share: lentConnections}
 	e := nodeEngine{id: newNodeID(), lender: shared, control: shared.pool(config, 1, forBriefWrites), log: o.Log}
-	err = migrateTogether(ctx, config, e.leases(), o.Log)
+	e.migrated, err = prepareSchema(ctx, config, e.leases(), o)
 	ctx, cancel := context.WithTimeout(ctx, joinTime)
 	defer cancel()
 	if err == nil {
@@ -160,6 +165,8 @@ type nodeEngine struct {
 	lender  *lender
 	control *sql.DB // with one connection
 	log     *slog.Logger
+	// migrated is false for a command that has joined the last release's nodes.
+	migrated bool
 }
 
 func (e nodeEngine) leases() leases { return leases{e.control, e.id} }
@@ -168,8 +175,20 @@ func (e nodeEngine) join(ctx context.Context) error {
 	if err := e.nameRun(ctx); err != nil {
 		return err
 	}
-	_, err := e.control.ExecContext(ctx, `INSERT INTO node (id, release, schema, seal, proof) VALUES (?, ?, ?, 0, '')`,
-		e.id, version.Release, newestMigration)
+	return e.insertRow(ctx, e.control, 0, nil, clientKey{proof: []byte{}})
+}
+
+// insertRow adds the node to the table node, unless it is there.
+func (e nodeEngine) insertRow(ctx context.Context, db database.DBTxConn, seal int64, trial *string, key clientKey) error {
+	columns := `id, seal, trial, client_key, proof`
+	values := []any{e.id, seal, trial, key.fingerprint, key.proof}
+	if e.migrated {
+		columns += `, release, schema`
+		values = append(values, version.Release, newestMigration)
+	}
+
+	parameters := strings.Repeat(`, ?`, len(values)-1)
+	_, err := db.ExecContext(ctx, `INSERT INTO node (`+columns+`) VALUES (?`+parameters+`) ON CONFLICT DO NOTHING`, values...)
 	return err
 }
 

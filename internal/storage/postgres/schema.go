@@ -18,14 +18,25 @@ var newestMigration = sqlstore.NewestMigration(migrations)
 // firstWithNodes is the migration that creates the table node.
 const firstWithNodes = 2
 
-// migrateTogether brings the schema up to date. One node does it, and the others wait.
-func migrateTogether(ctx context.Context, config *pgx.ConnConfig, l leases, log *slog.Logger) error {
+// prepareSchema prepares the database for Join, and reports whether it has this release's migrations.
+func prepareSchema(ctx context.Context, config *pgx.ConnConfig, l leases, o NodeOptions) (migrated bool, _ error) {
 	limited, cancel := context.WithTimeout(ctx, joinTime)
 	defer cancel()
 	applied, err := schemaVersion(limited, l.db)
 	if err != nil {
-		return err
+		return false, err
 	}
+
+	if o.Command && applied == sqlstore.LastReleaseSchema {
+		return false, nil
+	}
+	return true, migrateTogether(ctx, config, l, applied, o.Log)
+}
+
+// migrateTogether brings the schema up to date. One node does it, and the others wait.
+func migrateTogether(ctx context.Context, config *pgx.ConnConfig, l leases, applied int64, log *slog.Logger) error {
+	limited, cancel := context.WithTimeout(ctx, joinTime)
+	defer cancel()
 	if applied >= firstWithNodes && applied <= sqlstore.LastReleaseSchema {
 		if err := requireRollingUpgrade(limited, l.db); err != nil {
 			return err

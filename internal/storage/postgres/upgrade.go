@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"keyward/internal/nodes/lease"
 	"keyward/internal/storage/sqlstore"
 )
 
@@ -52,8 +53,10 @@ func (n *Node) FinishUpgrade(ctx context.Context) (finished bool, _ error) {
 		return false, err
 	}
 
+	// The lock must precede the snapshot, which then has all nodes that the trigger node_admitted has
+	// let in. Checking a lease would take the snapshot first.
+	ctx = lease.Without(ctx)
 	err := n.Change(ctx, nil, func(tx *sql.Tx) error {
-		// First, so that the snapshot has all nodes that the trigger node_admitted has let in.
 		if _, err := tx.ExecContext(ctx, `LOCK TABLE setting IN EXCLUSIVE MODE`); err != nil {
 			return err
 		}

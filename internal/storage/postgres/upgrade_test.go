@@ -3,6 +3,7 @@
 package postgres
 
 import (
+	"context"
 	"database/sql"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"keyward/internal/keywardtest/wait"
+	"keyward/internal/nodes/lease"
 	"keyward/internal/storage/postgrestest"
 	"keyward/internal/storage/sqlite"
 	"keyward/internal/storage/sqlstore"
@@ -21,6 +23,8 @@ import (
 // joinAsLastRelease is how a node of that release joins.
 const joinAsLastRelease = `INSERT INTO node (id, seal, proof, trial)
 	VALUES ('00000000-0000-8000-8000-000000000000', 1, '', '{"node": "kms2"}')`
+
+var discard = slog.New(slog.DiscardHandler)
 
 func wantFinished(t *testing.T, n *Node, want bool) {
 	t.Helper()
@@ -45,6 +49,8 @@ func TestUpgradeWaitsForOlderNodes(t *testing.T) {
 	// The node is partitioned, but still in its grace period.
 	must(db.Exec(`UPDATE node SET seen = seen - interval '5 min', grace = '10 min' WHERE id <> $1`, n.ID))
 	noError(t, n.Tidy(t.Context()))
+	must(db.Exec(`UPDATE node SET overdue = overdue - interval '1 min'`))
+	noError(t, n.Tidy(t.Context()))
 	wantFinished(t, n, false)
 
 	must(db.Exec(`UPDATE node SET grace = '4 min' WHERE id <> $1`, n.ID))
@@ -57,6 +63,44 @@ func TestUpgradeWaitsForOlderNodes(t *testing.T) {
 	join(t, url)
 }
 
+func TestUpgradeWaitsAfterAnOutage(t *testing.T) {
+	url, db := olderSchema(t, sqlstore.LastReleaseSchema)
+	must(db.Exec(joinAsLastRelease))
+	n := join(t, url)
+
+	// The older node reconnects after each outage, but later than this one.
+	for range 2 {
+		must(db.Exec(`UPDATE node SET seen = seen - interval '5 min', overdue = overdue - interval '5 min'`))
+		must(db.Exec(`UPDATE node SET seen = clock_timestamp() WHERE id = $1`, n.ID))
+		noError(t, n.Tidy(t.Context()))
+		wantFinished(t, n, false)
+
+		must(db.Exec(`UPDATE node SET seen = clock_timestamp()`))
+	}
+}
+
+func TestCommandsDoNotBeginAnUpgrade(t *testing.T) {
+	url, db := olderSchema(t, sqlstore.LastReleaseSchema)
+	useCommand := func() {
+		t.Helper()
+		command := must(Join(t.Context(), url, NodeOptions{Log: discard, Command: true}))
+		noError(t, errors.Join(command.PutSetting(t.Context(), "a", []byte("b")), command.Close()))
+	}
+
+	useCommand()
+	if version := must(schemaVersion(t.Context(), db)); version != sqlstore.LastReleaseSchema {
+		t.Errorf("the schema was migrated to %d", version)
+	}
+
+	_, err := db.Exec(`SELECT release FROM node`)
+	if !sqlstore.LacksColumn(err) {
+		t.Errorf("the missing migration was not recognized: %v", err)
+	}
+
+	wantFinished(t, join(t, url), true)
+	useCommand()
+}
+
 func TestUpgradeFindsANodeThatIsJoining(t *testing.T) {
 	url, db := olderSchema(t, sqlstore.LastReleaseSchema)
 	n := join(t, url)
@@ -65,8 +109,10 @@ func TestUpgradeFindsANodeThatIsJoining(t *testing.T) {
 
 	finished := make(chan error, 1)
 	go func() {
-		_, err := n.FinishUpgrade(t.Context())
-		finished <- err
+		finished <- lease.Do(t.Context(), n.Leases(), discard, "tidy", func(ctx context.Context) error {
+			_, err := n.FinishUpgrade(ctx)
+			return err
+		})
 	}()
 	wait.For(t, "the upgrade to wait for the node", func() (blocked bool) {
 		noError(t, db.QueryRow(`SELECT EXISTS (SELECT FROM pg_stat_activity
@@ -82,7 +128,7 @@ func TestNoMigrationBesideNodesThatAreTooOld(t *testing.T) {
 	url, db := olderSchema(t, sqlstore.LastReleaseSchema)
 	must(db.Exec(`INSERT INTO node (id) VALUES ('00000000-0000-4000-8000-000000000000')`))
 
-	_, err := Join(t.Context(), url, NodeOptions{Log: slog.New(slog.DiscardHandler)})
+	_, err := Join(t.Context(), url, NodeOptions{Log: discard})
 	if !errors.Is(err, ErrNodesTooOld) {
 		t.Fatal(err)
 	}

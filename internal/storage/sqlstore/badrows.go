@@ -93,9 +93,6 @@ func (db *DB) CheckRows(ctx context.Context, visit func(BadRow)) error {
 			}
 			return nil
 		})
-		if err != nil && applied <= LastReleaseSchema {
-			err = fmt.Errorf("%w; the database is from an earlier release, so start keyward once to migrate it", err)
-		}
 		if err != nil {
 			return fmt.Errorf("checking the table %s: %w", l.name, err)
 		}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"strconv"
+	"strings"
 
 	"github.com/pressly/goose/v3/database"
 )
@@ -99,4 +100,15 @@ func oldestSchema(ctx context.Context, from queryer) (int64, error) {
 		return corruptedSchema, nil
 	}
 	return oldest, nil
+}
+
+// LacksColumn reports whether a statement has failed because the database is not migrated yet.
+func LacksColumn(err error) bool {
+	const undefinedColumn = "42703" // in PostgreSQL; SQLite has no code for it
+
+	var postgres interface{ SQLState() string }
+	if errors.As(err, &postgres) {
+		return postgres.SQLState() == undefinedColumn
+	}
+	return err != nil && strings.Contains(err.Error(), "no such column")
 }

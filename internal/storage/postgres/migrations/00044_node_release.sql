@@ -2,7 +2,8 @@
 -- The node's release, and the newest migration that it knows. Older releases write neither.
 ALTER TABLE node
     ADD COLUMN release TEXT NOT NULL DEFAULT '0.11.0 or older',
-    ADD COLUMN schema BIGINT NOT NULL DEFAULT 43;
+    ADD COLUMN schema BIGINT NOT NULL DEFAULT 43,
+    ADD COLUMN overdue TIMESTAMPTZ; -- when Tidy first found the node unresponsive
 
 INSERT INTO setting (name, value) VALUES ('oldest schema', convert_to('43', 'UTF8'))
     ON CONFLICT (name) DO UPDATE SET value = excluded.value;
