@@ -31,6 +31,10 @@ type ProviderWithoutURL struct {
 	Id     *string // the issuer without its scheme
 	Name   *string // as in "Sign in with Okta"
 	Issuer *string
+
+	// Callers of AssumeRoleWithWebIdentity request their tokens with these.
+	ClientId *string
+	Scopes   []string
 }
 
 // BeginSignInInput names a provider. `keyward admin sign-in add` uses the operation to check that
@@ -48,7 +52,9 @@ func (s *PeopleService) listSignInProviders(ctx context.Context, _ *operation.Ca
 			out.InstallationProviders = append(out.InstallationProviders, InstallationProvider{Id: &p.ID, Name: &p.Name, Url: &p.URL})
 			continue
 		}
-		out.Providers = append(out.Providers, ProviderWithoutURL{Id: &p.ID, Name: &p.Name, Issuer: &p.Issuer})
+		out.Providers = append(out.Providers, ProviderWithoutURL{
+			Id: &p.ID, Name: &p.Name, Issuer: &p.Issuer, ClientId: &p.Client, Scopes: p.Scopes,
+		})
 	}
 	return out, err
 }
