@@ -2,7 +2,6 @@ package sqlstore_test
 
 import (
 	"errors"
-	"slices"
 	"testing"
 	"time"
 
@@ -123,9 +122,8 @@ func TestCheckRowsWithoutTagColumns(t *testing.T) {
 	}
 	p.exec(`DELETE FROM goose_db_version WHERE version_id > 42`)
 
-	bad := p.badRows()
-	if len(bad) < len(p.ProvedTables()) || slices.ContainsFunc(bad, func(b sqlstore.BadRow) bool { return !b.Untagged }) {
-		t.Errorf("the rows with the schema of 0.5.0 are reported as %+v", bad)
+	if err := p.CheckRows(t.Context(), func(sqlstore.BadRow) {}); !sqlstore.LacksColumn(err) {
+		t.Errorf("the missing migration was not recognized: %v", err)
 	}
 }
 
