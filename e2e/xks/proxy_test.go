@@ -146,7 +146,7 @@ func operateProxy(t *testing.T, p *keywardtest.Proxy) proxyCaller {
 	}
 	c.fails("may still work", "disable", "othre")
 	p.Command("disable")
-	c.fails("is not a valid external key ID", "enable", "") // an unset variable
+	c.fails("the value is empty", "enable", "") // an unset variable
 	c.expect("other", xks.InvalidState)
 	p.Command("enable")
 	c.expect("other", "")
