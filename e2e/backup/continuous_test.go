@@ -45,6 +45,9 @@ func newDestination(c exposureClient, server *s3test.Server) *destination {
 }
 
 func (d *destination) flags() string {
+	if d.storage.S3Config == "" {
+		return " --passphrase-file paper"
+	}
 	return " --passphrase-file paper --s3-config=" + d.storage.S3Config
 }
 

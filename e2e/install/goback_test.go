@@ -38,7 +38,7 @@ func TestGoBack(t *testing.T) {
 		systemctl start $nightly; systemctl is-active $continuous`)
 
 	t.Log("the next upgrade")
-	h.sh(upgradePackage) // the guide's doctor would report the failed decryptions
+	h.sh(upgradePackage)                                                    // the guide's doctor would report the failed decryptions
 	h.upgradeShell(decryptOld + "echo | " + upgradeGuide(t, "return-keys")) // selects the generated password
 	h.upgradeShell(`for key in new new-hsm; do kms EnableKey "$(jq '{KeyId}' $key.json)"; done
 		for key in old old-hsm between between-hsm new new-hsm rotated; do decrypts $key; done

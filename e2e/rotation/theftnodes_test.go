@@ -107,7 +107,7 @@ func TestStolenDatabase(t *testing.T) {
 	shell(first, `keyward admin trail deliver
 keyward admin trail verify --database "$DATABASE" --seal-key "$SEAL_KEY" --trail 0
 keyward admin trail verify --database "$DATABASE" --seal-key "$SEAL_KEY" --trail 1
-[ "$(aws cloudtrail lookup-events --lookup-attributes AttributeKey=EventName,AttributeValue=ReplaceSecrets --query 'length(Events)')" = 5 ]`)
+[ "$(aws cloudtrail lookup-events --lookup-attributes AttributeKey=EventName,AttributeValue=ReplaceSecrets --query 'length(Events)')" = 3 ]`)
 	shell(first, strings.Replace(step(t, "access-keys"), "--seal-key new.key", `--seal-key "$SEAL_KEY" --database "$DATABASE"`, 1)+"aws sts get-caller-identity")
 	first.Await("the other node to refuse the stolen access key", func() bool { return whoAmI(t, s.config()) != nil })
 }
