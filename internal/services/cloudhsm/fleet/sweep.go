@@ -47,6 +47,10 @@ type swept struct {
 	problem  string
 }
 
+func newSwept() *swept {
+	return &swept{backoff: delay.Backoff{First: sweepInterval, Max: time.Minute}}
+}
+
 func newSweeper(f *Fleet) *sweeper {
 	now := time.Now
 	if f.config.Now != nil {
@@ -66,7 +70,7 @@ func (s *sweeper) sweep() {
 	previous, unread := s.known, make(map[string]bool)
 	s.known = make(map[string]*swept)
 	visit := func(hsmID, path string) bool {
-		s.known[path] = cmp.Or(previous[path], &swept{backoff: delay.Backoff{First: sweepInterval, Max: time.Minute}})
+		s.known[path] = cmp.Or(previous[path], newSwept())
 		released, read := s.deposit(hsmID, path, s.known[path])
 		unread[hsmID] = unread[hsmID] || !read
 		return released

@@ -24,7 +24,7 @@ func TestOnlyDamageEndsTheWait(t *testing.T) {
 	} {
 		f := &Fleet{ctx: t.Context(), config: w.fleet.config}
 		f.config.Dir, f.config.Executable = t.TempDir(), test.program
-		s, d := newSweeper(f), new(swept)
+		s, d := newSweeper(f), newSwept()
 		for attempt := 1; attempt <= test.attempts; attempt++ {
 			for _, d.next = range []time.Time{{}, time.Now().Add(time.Hour)} {
 				if released, read := s.deposit("hsm-aaaaaaaaaaa", path, d); released || read != (attempt == test.attempts) {
