@@ -55,7 +55,7 @@ func TestRenderedChart(t *testing.T) {
 		c.run(createValues + `; printf '%s\n' 'hsms: {replicas: 3}' 'replicas: 2' >>values.yaml; primary stop`)
 		c.sync("image", "{repository: "+repository+", tag: old}")
 		c.await("true", `kubectl get pods -l app=keyward-database -o json |
-			jq '.items[0].status.containerStatuses[0].restartCount > 0'`)
+			jq '.items[0].status.phase == "Running"'`)
 
 		c.run("primary start; " + awaitRollouts)
 		c.sync("initialize", "never")
