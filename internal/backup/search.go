@@ -72,12 +72,20 @@ func SearchFiles(ctx context.Context, s Search) (places []operator.KeyPlace, err
 	found := make(map[string]bool) // IDs
 	searched := 0
 	var source returnSource
+	others := otherRoots{config: s.Config, own: root}
 	search := func(storage *Storage, path string, asOf time.Time) operator.KeyPlace {
 		searched++
 		s.Progress(fmt.Sprintf("searching backup file %d of %d", searched, len(paths)+len(versions)), 0)
 
 		file := searchedFile{path: path, archive: archive{storage: storage}}
-		failed := file.withDatabase(ctx, path, root, func(i *installation.Installation) error { return file.read(ctx, i, &s.Key) })
+		read := func(i *installation.Installation) error { return file.read(ctx, i, &s.Key) }
+		failed := file.withDatabase(ctx, path, root, read)
+		if file.needsOtherRoot(failed) {
+			var other *rootkey.Ring
+			if other, failed = others.find(ctx, storage, path, failed); failed == nil {
+				failed = file.withDatabase(ctx, path, other, read)
+			}
+		}
 		found[file.record.ID] = true
 		if file.canReturn(s.Deleted, s.DeletedMaterial) && !file.made.Before(source.made) {
 			source = returnSource{file.made, len(places), ReturnKeysCommand(path, AsOfArgs(asOf)...)}
@@ -337,7 +345,7 @@ func (f *searchedFile) place(err error) operator.KeyPlace {
 			p.Until += ". The command needs the bucket's credentials and endpoint, and leaves older object versions"
 			p.Command = "aws s3 " + p.Command
 		}
-	case errors.Is(err, backupfile.ErrDamaged):
+	case errors.Is(err, backupfile.ErrDamaged) && !errors.Is(err, backupfile.ErrLaterRootKey):
 		p.Detail = "it is incomplete, corrupted, or a backup of another installation"
 	case err != nil:
 		p.Detail = err.Error()

@@ -35,7 +35,18 @@ var (
 	ErrForeign = errors.New("it is not a backup of keyward")
 	// ErrDamaged is returned for a file that was cut or changed.
 	ErrDamaged = errors.New("the backup is incomplete or corrupted")
+	// ErrLaterRootKey is returned by OpenWithKey for a file that needs a secret from a later rotation.
+	// It matches ErrDamaged, because another attempt with the same root key would fail too.
+	ErrLaterRootKey error = laterRootKey{}
 )
+
+type laterRootKey struct{}
+
+func (laterRootKey) Error() string {
+	return "the backup has a later root key than this installation, or belongs to another one"
+}
+
+func (laterRootKey) Unwrap() error { return ErrDamaged }
 
 const (
 	magic      = "KWBACKUP"
@@ -85,6 +96,9 @@ type pieces struct {
 // newPieces derives the key of a file. sealed is the root key in its head.
 func newPieces(root *rootkey.Ring, sealed, head []byte) (pieces, error) {
 	key, err := root.DeriveFor(sealed, fmt.Sprintf("backup file %x", sha256.Sum256(head)))
+	if errors.Is(err, rootkey.ErrLacksSecret) {
+		return pieces{}, ErrLaterRootKey
+	}
 	if err != nil {
 		return pieces{}, fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
