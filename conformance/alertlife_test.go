@@ -50,6 +50,7 @@ var lives = []struct{ alert, states, metrics string }{
 	{"NextStartWouldFail", "pending 1m, ended 3m, pending 4m, firing 7m, ended 8m", `keyward_next_start_unlocks 1 0 0 1 0x3 1`},
 	{"LastBackupDoesNotOpen", "pending 1m, firing 16m, ended 17m", `keyward_last_backup_opens 1 0x15 1`},
 	{"BackupFoundDamage", "firing 1m, ended 3m", `keyward_backup_found_damage 0 1 1 0`},
+	{"KeyMaterialLost", "firing 1m, ended 3m", `keyward_lost_keys{account="444455556666"} _ 2 1 stale`},
 	{"RecordRefused", "firing 1m, ended 3m", `keyward_bad_records 0 2 1 0`},
 	{"SubnetNearlyFull", "firing 1m, ended 2m", `keyward_cluster_free_addresses{cluster="a"} 2 1 2`},
 	{"KmsuserNearLockOut", "firing 1m, ended 3m", `keyward_kmsuser_wrong_passwords{cluster="a"} 2 3 4 0`},

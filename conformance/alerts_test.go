@@ -50,6 +50,7 @@ var situations = map[string]string{
 var otherwise = []string{
 	"KeywardDown", "EventsNotWritten", "CallsFail", "DiskNearlyFull", "DiskFullSoon", "TrailNotDelivered", "InstallationNotBackedUp",
 	"NextStartWouldFail", "LastBackupDoesNotOpen", "BackupFoundDamage", "RecordRefused", "ContinuousBackupsBehind",
+	"KeyMaterialLost",
 	"HsmUserNearLockOut", "ConnectionsNearlyExhausted", "ManyBadSignatures", "UnusableKeyRequested", "MetricsMissing",
 	"KeyMaterialExpires", "ClusterCertificateExpires", "EndpointCertificateExpires", "NodeCutOff", "WorkNotDone",
 	"DatabaseLostChanges", "DatabaseRefusesLogins", "DatabaseSettingUnsafe", "MachineAway", "KeyHeldBack", "ClockJumped", "ClocksDiffer",

@@ -148,6 +148,12 @@ groups:
         annotations:
           summary: A backup of {{ $labels.instance }} found a corrupted key or record. Do not delete any backup files. Run keyward doctor for the repair steps.
           runbook: docs/troubleshooting/alerts.md#backupfounddamage
+      - alert: KeyMaterialLost
+        expr: max by (account) (keyward_lost_keys) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: 'Account {{ $labels.account }} has lost the key material of {{ $value }} KMS keys. Run keyward doctor to list them.'
+          runbook: docs/troubleshooting/alerts.md#keymateriallost
       - alert: RecordRefused
         expr: keyward_bad_records > 0
         labels: {severity: page}

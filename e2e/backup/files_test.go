@@ -128,7 +128,7 @@ func TestCheckCountsKeysOfHsms(t *testing.T) {
 	b.change(`UPDATE cluster_copy SET kind = ? WHERE kind = ''`, new("fork"))
 	b.change(`UPDATE kms_key SET backing_key_id = '0123' WHERE id = ?`, lost)
 	i.AcceptRecords()
-	said = i.Shell(dir, "keyward admin backup --to b.kwb --seal-key seal.key; fails keyward admin restore --check b.kwb --seal-key seal.key", "")
+	said = i.Shell(dir, "keyward admin backup --to b.kwb --seal-key seal.key; keyward admin restore --check b.kwb --seal-key seal.key 2>&1", "")
 	if !strings.Contains(said, " contains 1 key missing from the cluster.\n") || !strings.Contains(said, " in the file has it\n") || !strings.Contains(said, " (alias/shop)") {
 		t.Errorf("the check of a file with a fork: %s", said)
 	}

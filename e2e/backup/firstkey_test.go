@@ -46,21 +46,6 @@ func TestWithoutTheFirstKey(t *testing.T) {
 	keywardtest.WantTexts(t, i.Shell(dir, `aws sts get-caller-identity`, ""), "user/alice")
 }
 
-// TestFailedCheckReplacesNoFile gives a key store a password with which a restored one could not connect.
-func TestFailedCheckReplacesNoFile(t *testing.T) {
-	t.Parallel()
-	i := keywardtest.Start(t, keywardtest.Options{})
-	keywardtest.WantTexts(t, i.Shell(t.TempDir(), `umask 077; echo 'a passphrase on paper' >paper
-		backUp() { keyward admin backup --to nightly.kwb --passphrase-file paper --check 2>&1; }
-		backUp; cp nightly.kwb good
-		store=$(aws kms describe-custom-key-stores --query 'CustomKeyStores[0].CustomKeyStoreId' --output text)
-		aws kms create-key --origin AWS_CLOUDHSM --custom-key-store-id "$store"
-		aws kms disconnect-custom-key-store --custom-key-store-id "$store"
-		until aws kms update-custom-key-store --custom-key-store-id "$store" --key-store-password wrong-password; do sleep 0.1; done
-		backUp || echo status $?
-		cmp nightly.kwb good; ls nightly.kwb.*.failed`, ""), "the installation has a problem", "status 1")
-}
-
 func TestBackupOfNodesWithoutAnAccessKey(t *testing.T) {
 	t.Parallel()
 	database := postgrestest.Start(t).Database(t, "")

@@ -58,7 +58,7 @@ for name in officer1 officer2 kmsuser; do openssl genrsa -out $name.key 2048; op
 	}
 	const sealed = " b.kwb --passphrase-file passphrase"
 	l.Run("umask 077; echo a passphrase for the backup >passphrase")
-	l.Expect("keyward admin backup --to"+sealed+" && keyward admin restore --check"+sealed, "will not connect, because kmsuser has MFA", "status 1")
+	l.Expect("keyward admin backup --to"+sealed+" && keyward admin restore --check"+sealed, "will not connect, because kmsuser has MFA", "status 0")
 	l.Run("admin cloudhsm-cli user change-mfa token-sign --username kmsuser --role crypto-user --deregister --change-quorum --change-password password1")
 	l.AsKmsuser(store, "true")
 

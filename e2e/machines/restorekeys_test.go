@@ -39,6 +39,10 @@ func TestRestoreKeys(t *testing.T) {
 			return err == nil && out.KeyMetadata.KeyState == types.KeyStateUnavailable
 		})
 	}
+	const backUp = `keyward admin backup --check --to . --keep 1 --database "$DATABASE" --seal-key "$SEAL_KEY" 2>&1`
+	if said := s.Shell(backUp + `; curl -sf "$AWS_ENDPOINT_URL/metrics" | grep '^keyward_lost_keys{'`); !strings.Contains(said, s.Key) {
+		t.Errorf("the backup does not name the lost key: %s", said)
+	}
 	if said := s.Shell("keyward admin restore-keys --cluster " + *cluster.ClusterId); !strings.Contains(said, "restored key material for KMS key "+s.Key) {
 		t.Errorf("restore-keys: %s", said)
 	}

@@ -255,6 +255,9 @@ func (s *busySite) checkBackupLimit(trailOf func(*busySite) string) {
 	s.sh("keyward admin trail deliver")
 	limited := s.backUp("")
 
+	const gap = `{ keyward doctor --json || true; } | jq -e '.installation[] | select(.name == "history" and .state == "at risk")'`
+	keywardtest.WantTexts(s.t, s.sh(gap), "111122223333")
+
 	restored := s.restoreToHost(limited, "")
 	kept := restored.number(`SELECT sum(count) FROM trail_segment`)
 	if kept < 2*calls || kept > 4*calls {
@@ -285,6 +288,7 @@ func (s *busySite) checkBackupLimit(trailOf func(*busySite) string) {
 	if since := eventsSince(s.backUp("--event-days 30")); since.After(began) {
 		s.t.Errorf("with --event-days 30, the backup begins at %v", since)
 	}
+	s.sh("hasGap() { " + gap + "; }; fails 4 hasGap")
 	if since := eventsSince(s.backUp("--close")); !since.IsZero() {
 		s.t.Errorf("a move's backup begins at %v", since)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"keyward/internal/api/operation"
+	"keyward/internal/backup/lastcopy"
 	"keyward/internal/base/fault"
 	"keyward/internal/base/rootkey"
 	"keyward/internal/base/secret"
@@ -75,6 +76,7 @@ type Written struct {
 	Warnings []error        // about other parts that the file lacks
 	Damage   salvage.Damage // that the copying has met; it is among the Faults
 	Unpacked bool           // see operator.BeginBackupOutput
+	Inherited
 
 	record record
 	size   int64
@@ -83,6 +85,8 @@ type Written struct {
 
 	material       materialSet // of a complete continuous backup, or nil
 	storedMaterial materialSet // of an incomplete one, or nil
+
+	inventory lastcopy.Inventory // empty if there are Faults
 }
 
 // Complete reports whether the file counts as the installation's last backup.
@@ -213,6 +217,11 @@ func (w *writer) end(ctx context.Context, seals *rootkey.Seals) error {
 		in.Size = &file.Size
 		in.Machine = &file.Machine
 		in.Records = operation.Optional(w.records)
+		in.LostKeys = w.describeLosses()
+		if !w.record.EventsSince.IsZero() {
+			in.EventsSince = &w.record.EventsSince
+			in.EventsLimited = &w.record.Limited
+		}
 		return w.Call(ctx, "EndBackup", in, nil)
 	}
 
@@ -223,6 +232,8 @@ func (w *writer) end(ctx context.Context, seals *rootkey.Seals) error {
 		Size:    &file.Size,
 		Machine: &file.Machine,
 		Records: operation.Optional(w.records),
+
+		LostKeys: w.describeLosses(),
 	}, nil)
 }
 

@@ -41,6 +41,7 @@ type Report struct {
 	Stores   []CheckedStore
 	Clusters []CheckedCluster
 	Faults   []Fault
+	Inherited
 	Gaps     []Gap
 	Omitted  []Omission
 	Events   string // describes the damage that the backup has found among the events
@@ -58,7 +59,7 @@ type Report struct {
 	Unusable []string
 }
 
-// Findings describes the problems that the installation had when it was backed up.
+// Findings describes why the file is corrupted or incomplete. It omits the Inherited problems.
 func (r *Report) Findings() []string {
 	found := describeProblems(r.Gaps, r.Faults, r.Omitted)
 	if r.Events != "" {
@@ -111,18 +112,23 @@ func Check(ctx context.Context, r Restoration) (result *Report, err error) {
 	return checkFile(ctx, file, r)
 }
 
-func checkFile(ctx context.Context, file io.Reader, r Restoration) (result *Report, err error) {
+func checkFile(ctx context.Context, file io.Reader, r Restoration) (*Report, error) {
 	defer r.Progress("", 0)
 	r.Progress("opening the backup", 0)
-	original, err := readOriginal(ctx, r.Original)
-	if err != nil {
-		return nil, err
-	}
 	opener, err := r.fileOpener(ctx)
 	if err != nil {
 		return nil, err
 	}
 	from, err := openArchive(file, r.File, opener)
+	if err != nil {
+		return nil, err
+	}
+	return from.check(ctx, r)
+}
+
+// check is Check for an opened file.
+func (a *archive) check(ctx context.Context, r Restoration) (result *Report, err error) {
+	original, err := readOriginal(ctx, r.Original)
 	if err != nil {
 		return nil, err
 	}
@@ -133,44 +139,45 @@ func checkFile(ctx context.Context, file io.Reader, r Restoration) (result *Repo
 	defer func() { err = errors.Join(err, private.remove()) }()
 	r.Progress("restoring the database", 0)
 	var damaged error
-	err = from.extractKeys(ctx, private.dir(), true)
+	err = a.extractKeys(ctx, private.dir(), true)
 	if err == nil {
-		if err = from.extractRest(ctx, r, private.dir(), true); errors.Is(err, ErrEventsDamaged) {
+		if err = a.extractRest(ctx, r, private.dir(), true); errors.Is(err, ErrEventsDamaged) {
 			damaged, err = err, nil
 		}
 	}
 	if err != nil {
 		return nil, fmt.Errorf("restoring %s: %w", r.File, err)
 	}
-	from.examineNeighbours(ctx, r)
-	if err := from.borrowClusterBackups(ctx, r, private.dir()); err != nil {
+	a.examineNeighbours(ctx, r)
+	if err := a.borrowClusterBackups(ctx, r, private.dir()); err != nil {
 		return nil, fmt.Errorf("restoring %s: %w", r.File, err)
 	}
 	if !r.WithoutEvents && damaged == nil {
-		from.borrowEvents(ctx, r, private.dir(), true)
+		a.borrowEvents(ctx, r, private.dir(), true)
 	}
-	i, err := from.openDatabase(ctx, private.dir())
+	i, err := a.openDatabase(ctx, private.dir())
 	if err != nil {
 		return nil, fmt.Errorf("restoring %s: %w", r.File, err)
 	}
 	defer func() { err = errors.Join(err, i.Close()) }()
-	if err := from.requireLastingOpener(ctx, i, r.Seal); err != nil {
+	if err := a.requireLastingOpener(ctx, i, r.Seal); err != nil {
 		return nil, err
 	}
 	c := checker{
-		Report: Report{Made: from.made, Release: from.release, Gaps: from.record.Gaps, Events: from.record.Events, Damaged: damaged}, Installation: i,
+		Report: Report{Made: a.made, Release: a.release, Gaps: a.record.Gaps, Events: a.record.Events, Damaged: damaged}, Installation: i,
 		records: i.DB.KMS(), material: material.NewDefaultStore(i.Root), stores: make(map[string]*storeCheck), elsewhere: make(map[string]string),
 	}
-	c.Settings = from.record.Settings
-	c.Omitted = from.record.Omitted
-	c.Borrowed = from.borrowed
-	c.History = from.history
-	c.EventsSince = from.record.EventsSince
-	c.LeftBehind = from.neighbours.leftBehind()
-	c.Unusable = from.unusableFiles()
-	c.ClosedAt = from.closedSince
-	c.addDamagedTables(from.record.Tables)
-	c.Undone, err = original.compare(ctx, from, i)
+	c.corrupted = a.record.Damaged
+	c.Settings = a.record.Settings
+	c.Omitted = a.record.Omitted
+	c.Borrowed = a.borrowed
+	c.History = a.history
+	c.EventsSince = a.record.EventsSince
+	c.LeftBehind = a.neighbours.leftBehind()
+	c.Unusable = a.unusableFiles()
+	c.ClosedAt = a.closedSince
+	c.addDamagedTables(a.record.Tables)
+	c.Undone, err = original.compare(ctx, a, i)
 	if err != nil {
 		return nil, err
 	}
@@ -190,6 +197,8 @@ type checker struct {
 	// elsewhere has a backup in the file for IDs of keys, in hex, that the restored HSMs lack.
 	elsewhere map[string]string
 	unproved  map[string]bool // ARNs of keys; see checkProofs
+	// corrupted is set if records are corrupted. Missing key material may then be the file's fault.
+	corrupted bool
 }
 
 // storeCheck is a key store with a restored HSM of its cluster, if it has one.
@@ -213,6 +222,7 @@ func (c *checker) run(ctx context.Context, progress func(string, time.Duration))
 		return err
 	}
 	progress("decrypting the keys", 0)
+	c.corrupted = c.corrupted || len(c.Faults) > 0
 	if err := c.unlessUnreadable(ctx, c.openKeys(ctx)); err != nil {
 		return err
 	}
@@ -312,7 +322,9 @@ func (c *checker) openClusters(ctx context.Context, stores []*keystore.Record) e
 			return err
 		}
 		if hsm == nil {
-			c.addFault(cluster.ID, fault)
+			if fault != "" {
+				c.addFault(cluster.ID, fault)
+			}
 			continue
 		}
 		if err := c.countKeys(ctx, cluster, hsm); err != nil {
@@ -331,7 +343,8 @@ func (c *checker) openClusters(ctx context.Context, stores []*keystore.Record) e
 	return nil
 }
 
-// restoreHsm restores an HSM in memory, or returns the reason why none can be restored.
+// restoreHsm restores an HSM in memory, or returns the reason why none can be restored. There is
+// no reason if the cluster is empty, because its owner has deleted all HSMs and cluster backups.
 func (c *checker) restoreHsm(ctx context.Context, cluster *cloudhsm.Cluster) (_ *hsmnode.OpenedBackup, reason string, err error) {
 	path := c.Dir.Path("hsm-backup")
 	file, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
@@ -341,6 +354,8 @@ func (c *checker) restoreHsm(ctx context.Context, cluster *cloudhsm.Cluster) (_ 
 	err = errors.Join(cloudhsm.CopyLatestBackup(ctx, c.DB.CloudHSM(), cluster, file), file.Close())
 	bad, isBad := errors.AsType[*cloudhsm.BadBackup](err)
 	switch {
+	case errors.Is(err, cloudhsm.ErrNoBackup) && len(cluster.Hsms) == 0:
+		return nil, "", nil
 	case errors.Is(err, cloudhsm.ErrNoBackup):
 		return nil, "the file does not contain a backup of this cluster", nil
 	case isBad:
@@ -355,7 +370,7 @@ func (c *checker) restoreHsm(ctx context.Context, cluster *cloudhsm.Cluster) (_ 
 	return hsm, "", nil
 }
 
-// logIn reports a fault if KMS cannot log in as kmsuser.
+// logIn reports why KMS cannot log in as kmsuser.
 func (c *checker) logIn(ctx context.Context, hsm *hsmnode.OpenedBackup, s *keystore.Record) error {
 	logins, closed := keystore.Logins(c.Root, s)
 	if closed != nil {
@@ -373,7 +388,10 @@ func (c *checker) logIn(ctx context.Context, hsm *hsmnode.OpenedBackup, s *keyst
 		}
 	}
 	if closed == nil {
-		c.addFault(s.Name, "the key store will not connect, because "+cause+" in "+s.ClusterID)
+		c.Obstacles = append(c.Obstacles, Fault{
+			Name: s.Name + " of account " + s.Scope.Account,
+			What: "the key store will not connect, because " + cause + " in " + s.ClusterID,
+		})
 	}
 	return nil
 }
@@ -399,7 +417,7 @@ func (c *checker) openKeys(ctx context.Context) error {
 	for n, r := range results {
 		switch {
 		case r.fault != "":
-			c.Faults = append(c.Faults, Fault{Name: c.keyName(ctx, &all[n]), What: r.fault, Key: all[n].ARN()})
+			c.addKeyFault(ctx, &all[n], r)
 		case r.waits:
 			c.Waiting++
 		case r.store != nil && r.store.Endpoint != "":
@@ -417,6 +435,26 @@ func (c *checker) openKeys(ctx context.Context) error {
 	return ctx.Err()
 }
 
+// addKeyFault blames the installation only if the file has a current and intact copy of the cluster.
+func (c *checker) addKeyFault(ctx context.Context, k *keys.Key, r keyCheck) {
+	f := Fault{Name: c.keyName(ctx, k), What: r.fault, Key: k.ARN()}
+	list := &c.Faults
+
+	switch {
+	case r.cause == corruptedKey || c.corrupted || c.unproved[f.Key] || hasGap(c.Gaps, r.store.cluster):
+	case r.cause == absentKey:
+		f = lostKey(f.Name, f.Key, r.store.cluster)
+		list = &c.LostKeys
+	default:
+		list = &c.Obstacles
+	}
+
+	if r.holder != "" {
+		f.What += "; " + r.holder + " in the file has it"
+	}
+	*list = append(*list, f)
+}
+
 // keyName returns the ARN of a key, with an alias if one can be read.
 func (c *checker) keyName(ctx context.Context, k *keys.Key) string {
 	aliases, err := c.records.Aliases(ctx, k.Scope, k.ID, "", 1)
@@ -431,7 +469,19 @@ type keyCheck struct {
 	store *storeCheck // nil for the default store
 	waits bool        // for an import
 	fault string
+	cause keyCause
+	// holder is another cluster backup in the file that has the key material, or "".
+	holder string
 }
+
+// keyCause classifies keyCheck.fault.
+type keyCause int
+
+const (
+	corruptedKey keyCause = iota
+	absentKey             // the cluster is gone, or lacks the key material
+	alteredKey            // kmsuser has made the key material unusable
+)
 
 func (c *checker) openKey(ctx context.Context, listed *keys.Key) (r keyCheck) {
 	k, err := c.records.Key(ctx, listed.Scope, listed.ID)
@@ -442,10 +492,8 @@ func (c *checker) openKey(ctx context.Context, listed *keys.Key) (r keyCheck) {
 	case k.StoreID != "" && r.store == nil:
 		r.fault = "its key store " + k.StoreID + " is missing"
 	case k.InCluster():
-		r.fault = r.store.openKey(k)
-		if backup := c.elsewhere[k.Material.BackingKeyID]; r.fault != "" && backup != "" {
-			r.fault += "; " + backup + " in the file has it"
-		}
+		r.fault, r.cause = r.store.openKey(k)
+		r.holder = c.elsewhere[k.Material.BackingKeyID]
 	case !k.Material.Present() && k.Imported():
 		r.waits = true
 	case c.material.Check(k, &k.Material) != nil:
@@ -471,20 +519,26 @@ func (c *checker) openKey(ctx context.Context, listed *keys.Key) (r keyCheck) {
 }
 
 // openKey returns the fault of a key of the store, or "".
-func (s *storeCheck) openKey(k *keys.Key) string {
+func (s *storeCheck) openKey(k *keys.Key) (string, keyCause) {
 	if s.hsm == nil {
-		return "no HSM of " + s.cluster + ", which held its key material, can be restored"
+		return "no HSM of " + s.cluster + ", which held its key material, can be restored", absentKey
 	}
+
 	id, err := hex.DecodeString(k.Material.BackingKeyID)
 	if err == nil {
 		err = s.hsm.CheckKey(id)
 	}
+	_, rejected := errors.AsType[*hsmproto.Error](err)
+
+	name := "its backing key " + k.Material.BackingKeyID
 	switch {
 	case hsmproto.IsCode(err, hsmproto.CodeKeyNotFound), hsmproto.IsCode(err, hsmproto.CodeNotLoggedIn): // a user without keys can be deleted
-		return "its backing key " + k.Material.BackingKeyID + " is not in the backup of " + s.cluster
+		return name + " is not in the backup of " + s.cluster, absentKey
+	case rejected, errors.Is(err, hsmnode.ErrNotForEncryption):
+		return name + " cannot be used: " + err.Error(), alteredKey
 	case err != nil:
-		return "its backing key " + k.Material.BackingKeyID + " cannot be used: " + err.Error()
+		return name + " cannot be used: " + err.Error(), corruptedKey
 	default:
-		return ""
+		return "", corruptedKey
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"keyward/internal/backup/lastcopy"
 )
 
 // newBackup is a file that the continuous job has written.
@@ -19,6 +21,7 @@ type newBackup struct {
 
 	material       materialSet // see Written
 	storedMaterial materialSet
+	inventory      lastcopy.Inventory
 }
 
 // cleaner removes outdated continuous backups. It runs beside the job, so that a slow or hanging

@@ -207,6 +207,11 @@ func (j *Job) write(ctx context.Context, r Request, o observation) (Written, out
 	for _, warning := range written.Warnings {
 		j.warn(warning)
 	}
+	for _, note := range written.Notes() {
+		if note.Warning {
+			j.warn(errors.New(note.Text))
+		}
+	}
 
 	b, err := assess(written, err)
 	if b.result == notWritten {
@@ -234,6 +239,7 @@ func assess(w Written, err error) (newBackup, error) {
 		problems:       describeProblems(w.Gaps, w.Faults, w.Omitted),
 		material:       w.material,
 		storedMaterial: w.storedMaterial,
+		inventory:      w.inventory,
 	}
 
 	failed, _ := errors.AsType[*FailedCheck](err)

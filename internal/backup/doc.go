@@ -12,6 +12,8 @@
 //	verify.go    the check of a new file
 //	series.go    the file's name and place
 //	ownfiles.go  the files that a backup may replace or remove
+//	outdated.go  removing or replacing them, unless they have the last copy of a key
+//	lostkeys.go  the problems that a faithful file shares with its installation
 //	storage.go   directories and buckets
 //	versions.go  a bucket as it was at an earlier time
 //	losses.go    backups that were deleted or overwritten in a bucket
@@ -25,6 +27,7 @@
 //	undo.go      the older ones that can undo an accident
 //	cleaner.go   removing the others, beside the job
 //	pruner.go    the steps of that after a complete backup
+//	lastcopies.go the files that it keeps for keys that the installation has lost
 //	filecache.go what it has read, and how much it may read
 //	filestore.go its view of a destination
 //	repetitions.go which incomplete ones are kept
@@ -59,5 +62,6 @@
 //	returnkeys.go sending them to the installation
 //	search.go    SearchFiles: the files that contain a key
 //	searchversions.go the same for earlier versions in a bucket
+//	otherroots.go the same for files with a later root key
 //	scratch.go   temporary directories
 package backup

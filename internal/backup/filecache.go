@@ -35,6 +35,8 @@ type cachedFile struct {
 	material materialSet // nil if it is unknown
 	unique   materialSet // the part of it that no other file had, or nil
 	damaged  bool        // the material can never be read
+
+	hsm *cachedCopies // nil if it is unknown
 }
 
 // header is the part of a record that pruning needs. It is zero for an unreadable file.
@@ -69,6 +71,9 @@ func (c fileCache) shrink(needed []string) {
 	for path, file := range c {
 		if !slices.Contains(needed, path) {
 			file.material = nil
+			if file.hsm != nil && !file.hsm.isLast {
+				file.hsm = nil
+			}
 		}
 	}
 }
@@ -99,6 +104,9 @@ func (s *cachedStore) addNewest(ctx context.Context, b newBackup) bool {
 	}
 
 	s.files[b.path] = &cachedFile{header: headerOf(b.path, b.record), stamp: found, material: b.material}
+	if b.inventory.Copies != nil {
+		s.files[b.path].hsm = &cachedCopies{stamp: found, copies: b.inventory.Copies}
+	}
 	return true
 }
 

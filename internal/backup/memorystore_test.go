@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"keyward/internal/backup/lastcopy"
 	"keyward/internal/base/backupfile"
 )
 
@@ -15,6 +16,7 @@ import (
 type memoryFile struct {
 	record    record
 	material  materialSet
+	copies    lastcopy.Copies
 	stamp     stamp
 	corrupted bool // behind the header
 	serial    int  // orders the backups by their beginning
@@ -97,6 +99,13 @@ func (s *memoryStore) material(_ context.Context, path string) (materialSet, err
 	}
 }
 
+func (s *memoryStore) hsmCopies(ctx context.Context, path string) (lastcopy.Copies, error) {
+	if _, err := s.material(ctx, path); err != nil {
+		return nil, err
+	}
+	return s.files[path].copies, nil
+}
+
 func (s *memoryStore) truncate(path string) {
 	s.files[path].corrupted = true
 	s.files[path].stamp.size--
@@ -114,6 +123,7 @@ type model struct {
 	now  time.Time
 	keep int
 	keys materialSet
+	hsm  lastcopy.Inventory
 
 	history []string // see lineage
 	runs    map[string]int64
@@ -145,6 +155,7 @@ func (m *model) write(dir, suffix string, r record) string {
 	}
 
 	m.files[path] = &memoryFile{record: r, material: maps.Clone(m.keys), stamp: stamp{size: 100}, serial: m.serial}
+	m.files[path].copies = m.hsm.Copies
 	return path
 }
 
@@ -193,7 +204,7 @@ func (j *modelJob) finish(gaps ...Gap) newBackup {
 	path := j.write(modelContinuousDir, "-"+id, record{ID: id, Gaps: gaps})
 
 	file := j.files[path]
-	written := Written{Path: path, Gaps: gaps, record: file.record, size: file.stamp.size}
+	written := Written{Path: path, Gaps: gaps, record: file.record, size: file.stamp.size, inventory: j.hsm}
 	if written.Complete() {
 		written.material = maps.Clone(j.keys)
 	} else {

@@ -69,9 +69,9 @@ func (r Restored) Notes(data string) []Note {
 // Incomplete reports whether the backup lacked keys or files of the original.
 func (r Restored) Incomplete() bool { return len(r.Gaps) > 0 || len(r.Omitted) > 0 }
 
-// Notes describes the cluster backups and audit events that a restore of the file would lack.
+// Notes describes the keys, cluster backups and audit events that a restore of the file would lack.
 func (r *Report) Notes() []Note {
-	return append(warningNotes(r.Borrowed.Warnings()), eventNotes(r.History, r.EventsSince)...)
+	return slices.Concat(r.Inherited.Notes(), warningNotes(r.Borrowed.Warnings()), eventNotes(r.History, r.EventsSince))
 }
 
 func (r Restored) keyStoreNotes() (notes []Note) {

@@ -15,7 +15,6 @@ import (
 	"keyward/internal/base/backupfile"
 	"keyward/internal/base/rootkey"
 	"keyward/internal/installation"
-	"keyward/internal/storage/bucket"
 )
 
 // ErrNotReplaced is returned by Write if Request.To is a file that the installation did not write under this name.
@@ -47,14 +46,16 @@ type ownFile struct {
 // identify returns an error with the reason if a file is not the installation's.
 func (o ownFiles) identify(ctx context.Context, path string) (ownFile, error) {
 	r, err := o.storage.readRecord(ctx, path, o.root)
-	f := ownFile{path, r.ID, slices.Index(o.ids, r.ID), r.complete()}
+	name, failed := nameBeforeFailure(path)
+	f := ownFile{path, r.ID, slices.Index(o.ids, r.ID), r.complete() && !failed}
 	switch {
+	case errors.Is(err, backupfile.ErrLaterRootKey):
 	case errors.Is(err, backupfile.ErrDamaged):
 		err = errors.New("it is a backup of another installation, or is corrupted")
 	case err != nil:
 	case r.ID != "" && f.position < 0:
 		err = errors.New("it is a backup of a copy of this installation, or of a later state of its database")
-	case r.Name != "" && r.Name != filepath.Base(path):
+	case r.Name != "" && r.Name != name:
 		err = fmt.Errorf("it was renamed from %q", r.Name)
 	}
 	return f, err
@@ -83,15 +84,18 @@ func (o ownFiles) requireReplaceable(ctx context.Context, path string) error {
 	if there, err := o.storage.Exists(ctx, path); !there || err != nil {
 		return err
 	}
+	if _, failed := nameBeforeFailure(path); failed {
+		return fmt.Errorf("%s %w", path, ErrNotReplaced)
+	}
 	if _, err := o.identify(ctx, path); err != nil {
 		return fmt.Errorf("%s %w: %w", path, ErrNotReplaced, err)
 	}
 	return nil
 }
 
-// removeOld removes the installation's files of a series that are older than its newest keep complete ones, counted from the file made.
-// The list orders the files, because the times in their names may be wrong. It returns the IDs of the removed files.
-func (o ownFiles) removeOld(ctx context.Context, dir, series string, made record, keep int) (removed []string, err error) {
+// before returns the installation's files that were begun before the file made, including failed
+// ones. matches gets their names without the mark of a failure.
+func (o ownFiles) before(ctx context.Context, dir string, made record, matches func(name string) bool) ([]ownFile, error) {
 	if i := slices.Index(o.ids, made.ID); i >= 0 {
 		o.ids = o.ids[:i] // another node's backup may have begun later and ended earlier
 	}
@@ -99,29 +103,22 @@ func (o ownFiles) removeOld(ctx context.Context, dir, series string, made record
 	if err != nil {
 		return nil, err
 	}
+
 	var files []ownFile
 	for _, path := range paths {
-		if name := filepath.Base(path); name == made.Name || isLink(path) || !inSeries(name, series) {
+		if name, _ := nameBeforeFailure(path); filepath.Base(path) == made.Name || !matches(name) || isLink(path) {
 			continue
 		}
 		if f, err := o.identify(ctx, path); err == nil {
 			files = append(files, f)
 		}
 	}
-	for _, f := range surplus(files, keep) {
-		failed := o.storage.remove(ctx, f.path)
-		if failed != nil && bucket.IsURL(dir) { // the others would fail in the same way
-			return removed, failed
-		}
-		if err = errors.Join(err, failed); failed == nil {
-			removed = append(removed, f.id)
-		}
-	}
-	return removed, err
+	return files, nil
 }
 
 // surplus returns the full backups that --keep removes, newest first. It takes the files before a new
-// complete one, which counts as the first to keep.
+// complete one, which counts as the first to keep. The list orders them, because the times in their
+// names may be wrong.
 func surplus(files []ownFile, keep int) (outdated []ownFile) {
 	files = slices.Clone(files)
 	slices.SortStableFunc(files, func(a, b ownFile) int { return cmp.Compare(a.position, b.position) })

@@ -11,6 +11,9 @@ import (
 	"keyward/internal/installation"
 )
 
+// failure ends the name of a file that has failed its verification.
+const failure = ".20270108T120000Z" + failedSuffix
+
 func newSeals(t *testing.T) *rootkey.Seals {
 	t.Helper()
 	dir := installation.Dir(t.TempDir())
@@ -45,7 +48,7 @@ func writeEmpty(t *testing.T, path string, seals *rootkey.Seals, r record) {
 
 func TestKeepRemovesOnlyOwnFiles(t *testing.T) {
 	dir, seals := t.TempDir(), newSeals(t)
-	own := ownFiles{root: seals.Key(), ids: []string{"ahead", "renamed", "old gap", "kept", "gap", "made", "later", "latest"}}
+	own := ownFiles{root: seals.Key(), ids: []string{"ahead", "renamed", "old gap", "old failure", "kept", "gap", "failure", "made", "later", "latest"}}
 	name := func(year string) string { return "keyward-" + year + "0101T000000Z.kwb" }
 	gaps := []Gap{{ClusterID: "cluster-abcdefghijk"}}
 	files := []struct {
@@ -61,6 +64,9 @@ func TestKeepRemovesOnlyOwnFiles(t *testing.T) {
 		{"a renamed file", name("2004"), seals, record{ID: "renamed", Name: name("2005")}, true},
 		{"the oldest file, whose name has a wrong date", name("2099"), seals, record{ID: "ahead", Name: name("2099")}, false},
 		{"an old incomplete file", name("2010"), seals, record{ID: "old gap", Name: name("2010"), Gaps: gaps}, false},
+		{"an old failed file", name("2006") + failure, seals, record{ID: "old failure", Name: name("2006")}, false},
+		{"a later failed file", name("2007") + failure, seals, record{ID: "failure", Name: name("2007")}, true},
+		{"a copy's failed file", name("2008") + failure, seals, record{ID: "unlisted", Name: name("2008")}, true},
 		{"the previous complete file", name("2011"), seals, record{ID: "kept", Name: name("2011")}, true},
 		{"a later incomplete file", name("2012"), seals, record{ID: "gap", Name: name("2012"), Gaps: gaps}, true},
 		{"the new file", name("2000"), seals, record{ID: "made", Name: name("2000")}, true},
@@ -70,7 +76,8 @@ func TestKeepRemovesOnlyOwnFiles(t *testing.T) {
 	for _, f := range files {
 		writeEmpty(t, filepath.Join(dir, f.name), f.seals, f.record)
 	}
-	if _, err := own.removeOld(t.Context(), dir, "keyward-", record{ID: "made", Name: name("2000")}, 2); err != nil {
+	w := writer{own: own, Request: Request{Keep: 2}, Written: Written{record: record{ID: "made", Name: name("2000")}}}
+	if err := w.removeOutdated(t.Context(), dir, "keyward-"); err != nil {
 		t.Fatal(err)
 	}
 	left, err := filepath.Glob(filepath.Join(dir, "*"))

@@ -49,6 +49,9 @@ func (w *writer) prove(ctx context.Context, root *rootkey.Ring) (err error) {
 		unread = errors.Join(c.checkProofs(ctx), c.proveKeys(unchecked), c.proveIdentities(unchecked))
 		unread = errors.Join(unread, w.noteFailedClusters(ctx, db.CloudHSM()), w.warnOfMissingKeys(ctx, db.CloudHSM(), root))
 	}
+	if unread == nil && len(c.Faults) == 0 {
+		unread = w.takeInventory(ctx, db.CloudHSM(), root)
+	}
 	if unread != nil { // the file is written all the same, because it may have the only copy of other keys
 		c.addFault("the installation", "some records cannot be read: "+unread.Error())
 	}

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"keyward/internal/backup/lastcopy"
 )
 
 // deletionProbe ends the name of a file that does not exist. Deleting it tests the permission, even
@@ -47,6 +49,7 @@ func (p *pruner) prune(ctx context.Context, b newBackup, now time.Time) error {
 		cachedStore: cachedStore{store: b.store, files: p.cache, now: now},
 		rules:       retention{newest: b.path, lineage: *b.record.Lineage, keep: b.keep, now: now},
 		copies:      make(copies),
+		inventory:   b.inventory,
 	}
 	if !run.addNewest(ctx, b) {
 		return nil // the job will replace it
@@ -88,6 +91,9 @@ type pruning struct {
 	sources []string
 	added   int
 	copies  copies
+
+	inventory  lastcopy.Inventory // of the newest backup
+	lastCopies []lastcopy.File    // that stay for existing keys, with the latest name first
 }
 
 // readFullBackups sets rules.full. Only the newest full backup may stand in for continuous ones,
@@ -128,15 +134,18 @@ func (p *pruning) thin(ctx context.Context, paths []string) error {
 		}
 	}
 	defer p.files.shrink(kept)
+	p.reviewLastCopies(ctx, decisions)
 
 	for _, d := range decisions {
 		switch {
 		case d.verdict == keepFile:
 			p.sources = append(p.sources, d.path)
+		case p.holdsLastCopy(d.path):
 		case d.verdict == removeIfRedundant && !p.isDispensable(ctx, d.path):
 		case d.verdict == removeFile && !p.confirmFullBackups(ctx):
 			return nil // the next pruning decides without the cache
 		case p.header(ctx, d.path).id != continuousID(d.path): // it may be anything
+		case p.mayHaveLastCopy(ctx, d.path):
 		default:
 			if err := removeIfExists(ctx, p.store, d.path); err != nil {
 				return err

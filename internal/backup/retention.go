@@ -25,7 +25,7 @@ type decision struct {
 }
 
 // retention decides which continuous backups stay. A file with key material that no other retained
-// file has stays as long as a full backup of its age would.
+// file has stays as long as a full backup of its age would, and after that while mayHaveLastCopy.
 type retention struct {
 	newest  string    // the path of a complete and verified continuous backup
 	lineage lineage   // of that backup

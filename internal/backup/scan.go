@@ -33,7 +33,7 @@ const locked = "not opened: it may require another passphrase or seal"
 
 // ListDirectory finds the newest backups in the directory r.File. It fails if no file can be read.
 func ListDirectory(ctx context.Context, r Restoration) (*Listing, error) {
-	var s scanner
+	s := scanner{withoutEvents: r.WithoutEvents}
 	if err := s.scanAll(ctx, r); err != nil {
 		return nil, err
 	}
@@ -118,6 +118,8 @@ type scanner struct {
 	headersOnly bool
 	// everyFile includes superseded files, and those that were saved before a restore.
 	everyFile bool
+	// withoutEvents is Restoration.WithoutEvents.
+	withoutEvents bool
 
 	files      []File
 	listing    Listing
@@ -230,8 +232,19 @@ func (s *scanner) read(ctx context.Context, path string) error {
 	if err := s.describe(ctx, &file, root, rec); err != nil {
 		return err
 	}
+
+	name, failed := nameBeforeFailure(path)
+	mayBeChosen := !s.headersOnly && !s.hasDescendant(rec.ID)
+	if failed && mayBeChosen && rec.problem(name) == "" && s.passesNow(ctx, path) {
+		file.Problem = ""
+	}
+
 	s.files = append(s.files, file)
 	return nil
+}
+
+func (s *scanner) hasDescendant(id string) bool {
+	return slices.ContainsFunc(s.files, func(other File) bool { return other.lineage.includes(id) })
 }
 
 // isSuperseded reports whether a good file of the same series includes a backup, and so also all
@@ -305,7 +318,7 @@ func (r record) problem(name string) string {
 
 // describe sets the fields that come from the file's content.
 func (s *scanner) describe(ctx context.Context, f *File, root *rootkey.Ring, rec record) error {
-	hasDescendant := slices.ContainsFunc(s.files, func(other File) bool { return other.lineage.includes(rec.ID) })
+	hasDescendant := s.hasDescendant(rec.ID)
 
 	var err error
 	if rec.Lineage == nil {

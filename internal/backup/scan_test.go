@@ -46,9 +46,13 @@ func TestWhichFileADirectoryRestores(t *testing.T) {
 		"a renamed copy": {want: newest, change: func(at func(string) string) {
 			copyFile(t, newest, at(s.to+"/saved.kwb"))
 		}},
-		"the newest has failed its verification": {change: func(at func(string) string) {
-			must.Do(t, os.Rename(at(newest), at(newest)+".20270108T120000Z"+failedSuffix))
+		"the newest has failed its verification, and still does": {change: func(at func(string) string) {
+			must.Do(t, os.Rename(flipByte(t, at(newest), -1), at(newest+failure)))
 		}},
+		"the newest has failed its verification, but is faithful": {
+			want:   newest + failure,
+			change: func(at func(string) string) { must.Do(t, os.Rename(at(newest), at(newest+failure))) },
+		},
 		"another installation's backup": {change: func(at func(string) string) {
 			copyFile(t, foreign, at(s.to+"/"+filepath.Base(foreign)))
 		}},

@@ -150,24 +150,25 @@ func (w *writer) writeFile(ctx context.Context, seals *rootkey.Seals) (err error
 		}
 	}
 
+	var gone bool
 	replaced, absent := w.own.identify(ctx, path)
+	if absent == nil {
+		if gone, err = w.makeWay(ctx, replaced); err != nil {
+			return errors.Join(err, os.Remove(file.Name()))
+		}
+	}
 	if err := w.publish(ctx, file, path); err != nil {
 		return err
 	}
 	w.Path = path
-	if absent == nil {
+	if gone {
 		w.removed = append(w.removed, replaced.id)
 	}
 
-	if w.Keep == 0 || w.continuous() || !w.record.complete() {
+	if w.continuous() || !w.record.complete() {
 		return nil
 	}
-	w.removed, err = w.own.removeOld(ctx, dir, series, w.record, w.Keep)
-	if err != nil && bucket.IsURL(dir) {
-		w.Warnings = append(w.Warnings, notPruned(err))
-		return nil
-	}
-	return err
+	return w.removeOutdated(ctx, dir, series)
 }
 
 // createFile opens the unfinished file. For a bucket, that is a temporary file.

@@ -81,6 +81,7 @@ func adapt(ctx context.Context, i *installation.Installation, made time.Time, mi
 		connectLateStores(ctx, i),
 		i.Backups().Note(ctx, nil, operator.LastBackup{Time: now}),
 		i.Backups().NoteDamage(ctx, nil, nil), // it is that of an earlier backup
+		i.Backups().NoteLosses(ctx, nil),      // likewise
 		i.DB.RemoveSetting(ctx, nil, installation.DiskSetting),
 		i.DB.RemoveSetting(ctx, nil, installation.ClosedSetting),
 		i.DB.RemoveSetting(ctx, nil, installation.SpareSetting),

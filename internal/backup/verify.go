@@ -5,15 +5,26 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
+	"regexp"
+	"time"
 )
 
 const failedSuffix = ".failed"
 
+var failureMark = regexp.MustCompile(`\.\d{8}T\d{6}Z\.failed$`)
+
+// nameBeforeFailure returns the name that a file would have had if it had passed its verification.
+func nameBeforeFailure(path string) (name string, failed bool) {
+	name = filepath.Base(path)
+	return failureMark.ReplaceAllString(name, ""), failureMark.MatchString(name)
+}
+
 // FailedCheck is an error for Request.Check. The file is kept, and replaces no other one.
 type FailedCheck struct {
 	Path string
-	// Cause is why the file could not be read back. If it is nil, the file is a faithful copy of an
-	// installation that has these Findings.
+	// Cause is why the file could not be read back. If it is nil, the file can be restored, but
+	// has the corrupted records in Findings.
 	Cause    error
 	Findings []Fault
 }
@@ -47,8 +58,35 @@ func (w *writer) verify(ctx context.Context, file *os.File) *FailedCheck {
 		return &FailedCheck{Cause: err}
 	}
 
-	if report.Damaged == nil && len(report.Faults) == 0 {
+	w.Obstacles = report.Obstacles
+	if report.passes() {
 		return nil
 	}
 	return &FailedCheck{Cause: report.Damaged, Findings: report.Faults}
+}
+
+func (r *Report) passes() bool { return r.Damaged == nil && len(r.Faults) == 0 }
+
+// passesNow repeats the verification of a failed file. Releases up to 0.11.0 failed a file for its
+// Inherited problems, and a failure may also have had a temporary cause, such as a full disk.
+func (s *scanner) passesNow(ctx context.Context, path string) bool {
+	file, err := s.storage.open(ctx, path)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = file.Close() }() // it was only read
+
+	from, err := openArchive(file, path, s.opener)
+	if err != nil {
+		return false
+	}
+
+	report, err := from.check(ctx, Restoration{
+		File:          path,
+		Storage:       s.storage,
+		WithoutEvents: s.withoutEvents,
+		Progress:      func(string, time.Duration) {},
+		standalone:    true,
+	})
+	return err == nil && report.passes()
 }

@@ -17,6 +17,8 @@ type InstallationFacts struct {
 	Seals     []Seal    // as they are stored now; empty if they cannot be read
 	Backup    *LastFile // nil if `keyward admin backup` has made none, or is not used
 	Damage    *Damage   // nil unless a backup has found some, and no later one was complete
+	// Losses were found by the last complete backup, full or continuous.
+	Losses []AccountLoss
 	// BackedUpElsewhere is set after `keyward admin mute-backup-warnings`.
 	BackedUpElsewhere bool
 	NotAdopted        bool      // records need no proofs
@@ -92,6 +94,8 @@ type LastFile struct {
 	Versioned *bool `json:",omitempty"`
 	// File is zero after a restore, and if 0.8.0 or an earlier release made the file.
 	File StoredFile `json:",omitzero"`
+	// Events is zero after a restore, and if 0.11.0 or an earlier release made the file.
+	Events SavedEvents `json:",omitzero"`
 }
 
 // Check is the answer to one question about the installation.
@@ -150,6 +154,8 @@ func ExamineInstallation(f InstallationFacts) (all []Check) {
 		all = append(all, f.Rollout.check())
 	}
 	all = append(all, f.checkContinuousBackups()...)
+	all = append(all, f.checkLosses()...)
+	all = append(all, f.checkEventGap()...)
 	all = append(all, f.checkProofs()...)
 	for _, p := range f.Processes {
 		if !p.CertificateEnd.IsZero() {

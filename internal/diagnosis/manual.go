@@ -135,6 +135,7 @@ var CheckManuals = map[string]string{
 	CheckLogin:       "docs/high-availability/multi-node.md#rotate-the-database-password-or-ca",
 	CheckDisk:        "docs/troubleshooting/disaster-recovery.md#recover-from-a-full-disk",
 	CheckRecords:     "docs/troubleshooting/corruption.md#corrupted-database-records",
+	CheckLost:        "docs/operations/backup.md#lost-keys",
 	CheckProofs:      troubleshooting + "corruption.md#repair-a-corrupted-record",
 	CheckExport:      troubleshooting + "alerts.md#auditexportpaused",
 	CheckRetention:   "docs/operations/sizing.md#limit-the-audit-log",

@@ -12,7 +12,8 @@ import (
 	"keyward/internal/services/cloudtrail"
 )
 
-// CheckRetention exists only if the audit log's limits are not trusted, or a restore is slow.
+// CheckRetention exists only if the audit log's limits are not trusted, a restore is slow, or
+// the backups have an EventGap.
 const CheckRetention = "history"
 
 const (

@@ -55,6 +55,7 @@ func (b backups) Note(ctx context.Context, event *audit.Event, last operator.Las
 			BesideData:    last.BesideData,
 			Versioned:     last.Versioned,
 			File:          last.File,
+			Events:        b.savedEvents(ctx, last),
 		})
 		if err == nil {
 			err = b.DB.PutSetting(ctx, lastFileSetting, text)
@@ -76,6 +77,17 @@ func (b backups) NoteDamage(ctx context.Context, event *audit.Event, d *diagnosi
 		return err
 	}
 	return b.DB.ChangeSetting(ctx, event, damageSetting, text)
+}
+
+// NoteLosses implements operator.Backups.
+func (b backups) NoteLosses(ctx context.Context, losses []diagnosis.AccountLoss) error {
+	if len(losses) == 0 {
+		return b.DB.RemoveSetting(ctx, nil, lostKeysSetting)
+	}
+	return updateRebuildable(ctx, b.Installation, lostKeysSetting, func(stored *[]diagnosis.AccountLoss) error {
+		*stored = losses
+		return nil
+	})
 }
 
 // HasDamage reports whether a backup may have found damage that no later one has cleared.

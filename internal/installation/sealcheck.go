@@ -166,6 +166,9 @@ func (i *Installation) Facts(ctx context.Context, all []diagnosis.Process) (f di
 	if err := i.readJSON(ctx, damageSetting, &f.Damage); fault.UnlessNoProof(err) != nil {
 		return f, err
 	}
+	if f.Losses, _, err = readRebuildable[[]diagnosis.AccountLoss](ctx, i, lostKeysSetting); err != nil {
+		return f, err
+	}
 	if f.Exposure, err = i.Exposure(ctx); err != nil {
 		return f, err
 	}

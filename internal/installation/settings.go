@@ -54,6 +54,8 @@ const (
 	lastBackupSetting = "last backup"
 	// lastFileSetting has the seals of the last backup, as a diagnosis.LastFile in JSON. Earlier releases change only lastBackupSetting.
 	lastFileSetting = "last backup file"
+	// lostKeysSetting has a list of diagnosis.AccountLoss in JSON.
+	lostKeysSetting = lastBackupSetting + "/lost keys"
 	// damageSetting has a diagnosis.Damage in JSON. It is missing unless a backup has found damage.
 	damageSetting = "damage"
 	// backupFilesSetting has the IDs of the installation's backup files, oldest first and separated by spaces.

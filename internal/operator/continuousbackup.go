@@ -60,6 +60,8 @@ type EndContinuousBackupInput struct {
 	// the file's database.
 	File, Machine, Records *string
 	Size                   *int64
+	// LostKeys are the KMS keys without key material, which the file has copied faithfully.
+	LostKeys []AccountLoss
 }
 
 // ReportContinuousBackupsInput is the status of the continuous backup job.
@@ -136,6 +138,7 @@ func (s *InstallationService) endContinuousBackup(
 ) (*operation.Void, error) {
 	file := storedFile(in.File, in.Size, in.Machine)
 	s.Exposure.End(ctx, continuousRef(*in.Run, *in.Number), file, aws.ToString(in.Records))
+	s.noteLosses(ctx, in.LostKeys)
 
 	if err := s.Exposure.Report(ctx, nil, ""); err != nil {
 		s.Log.Warn("clearing the last continuous backup error failed", "error", err)

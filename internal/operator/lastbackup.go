@@ -28,6 +28,10 @@ type LastBackup struct {
 	OwnPassphrase, Checked bool
 	BesideData, Versioned  *bool
 	File                   diagnosis.StoredFile
+	// These are as in EndBackupInput. Only Backups.Note uses them.
+	FileID        string
+	EventsSince   time.Time
+	EventsLimited bool
 }
 
 // Backups remembers the backups of the whole installation.
@@ -37,6 +41,8 @@ type Backups interface {
 	Note(ctx context.Context, event *audit.Event, b LastBackup) error
 	// NoteDamage stores the damage that a backup has found, with the event. nil removes it.
 	NoteDamage(ctx context.Context, event *audit.Event, d *diagnosis.Damage) error
+	// NoteLosses replaces the lost keys that backups have found.
+	NoteLosses(ctx context.Context, losses []diagnosis.AccountLoss) error
 	// AddFile appends a file to the list of the installation's backup files, unless it is there.
 	AddFile(ctx context.Context, f BackupFile) error
 	// AddContinuousFile records the number and the destination of a continuous backup.
@@ -87,6 +93,9 @@ func (s *InstallationService) endBackup(ctx context.Context, c *operation.Call, 
 	b.BesideData = in.BesideData
 	b.Versioned = in.Versioned
 	b.File = storedFile(in.File, in.Size, in.Machine)
+	b.FileID = aws.ToString(in.FileId)
+	b.EventsSince = aws.ToTime(in.EventsSince)
+	b.EventsLimited = aws.ToBool(in.EventsLimited)
 	if in.Seals != nil {
 		b.Seals = strings.Fields(*in.Seals)
 	}
@@ -95,6 +104,7 @@ func (s *InstallationService) endBackup(ctx context.Context, c *operation.Call, 
 	} else {
 		s.Exposure.End(ctx, BackupRef{ID: aws.ToString(in.FileId)}, b.File, aws.ToString(in.Records))
 	}
+	s.noteLosses(ctx, in.LostKeys)
 	if in.RemovedFiles != nil {
 		if err := s.Backups.NoteRemoved(ctx, strings.Fields(*in.RemovedFiles)); fault.UnlessNoProof(err) != nil {
 			return nil, err

@@ -142,6 +142,10 @@ type EndBackupInput struct {
 	// These are as in EndContinuousBackupInput.
 	File, Machine, Records *string
 	Size                   *int64
+	LostKeys               []AccountLoss
+	// EventsSince is set if the file lacks older events, and EventsLimited if their size limit is the reason.
+	EventsSince   *time.Time
+	EventsLimited *bool
 }
 
 // AdvanceClockInput says how far to move the clock.

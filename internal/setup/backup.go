@@ -73,6 +73,9 @@ func (h *host) backUp(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	for _, note := range report.Inherited.Notes() {
+		h.printf("%s\n", note)
+	}
 	return h.judgeBackup(from.File, opener, report.Findings(), failed)
 }
 

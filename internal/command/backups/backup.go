@@ -24,7 +24,7 @@ import (
 type BackupCommand struct {
 	To             string  `help:"The backup file to write, or a directory or s3://BUCKET/PREFIX in which to create a timestamped file. Optional for the installed systemd service, and with the Helm chart." absent:"the service's nightly backup destination" placeholder:"PATH" s3:""`
 	Continuous     bool    `help:"Keep running, and write a verified backup without audit events soon after each change. The files go to the subdirectory \"continuous\"."`
-	Keep           int     `help:"Keep this many of the installation's backups in the directory, and delete older ones." absent:"keep all" placeholder:"NUMBER"`
+	Keep           int     `help:"Keep this many of the installation's backups in the directory, and delete older ones, unless they have the last copy of an existing key." absent:"keep all" placeholder:"NUMBER"`
 	PassphraseFile string  `help:"Allow the backup to be decrypted with the passphrase in this file. A passphrase is required if the seal is a TPM or a file in the data directory, unless the installation also has a recovery passphrase, a PKCS #11 seal or a KMS seal." placeholder:"FILE"`
 	Check          bool    `help:"Verify the new file with a test restore, like \"admin restore --check\". If verification fails, the backup fails and older files are kept."`
 	Close          bool    `help:"Reject all requests from the start of the backup until you run \"admin reopen\". Use this to migrate to another host or database."`
@@ -61,6 +61,7 @@ func (c *BackupCommand) UseExport(export *backup.Export) { c.export = export }
 func (*BackupCommand) Help() string {
 	return "The backup contains all keys except those held by external key managers. " +
 		"The command verifies that stored key material can be decrypted and that policies can be parsed. " +
+		"It names keys that the installation itself has lost, which do not affect the exit status. " +
 		"The exit status is 75 if the file was written but contains corrupted records, lacks an unreadable file, " +
 		"or may be missing the newest keys of a cluster that has no healthy HSM. " +
 		"An incomplete backup never replaces an older backup and is not recorded as the latest backup."
@@ -148,6 +149,7 @@ func (c *BackupCommand) Run(ctx context.Context, env target.Env) error {
 		return err
 	}
 	env.ReportWarnings(written.Warnings)
+	reportNotes(env, written.Notes())
 	status := cmp.Or(reportIncomplete(env, backup.GapNotes(written.Gaps, "rerun this command when the cluster is ACTIVE")), reportFaults(env, written.Faults),
 		reportIncomplete(env, backup.OmissionNotes(written.Omitted, "make it readable for the installation's user, and back up again")))
 	if c.Close {

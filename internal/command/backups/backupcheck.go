@@ -71,8 +71,11 @@ func describeBackup(text *strings.Builder, b *backup.Report) {
 	if b.Open < b.Keys {
 		state = terminal.Thousands(b.Open) + " verified"
 	}
-	if broken := b.Keys - b.Open - b.Waiting - b.External; broken > 0 {
+	if broken := b.Keys - b.Open - b.Waiting - b.External - len(b.LostKeys); broken > 0 {
 		state += ", " + terminal.Thousands(broken) + " broken"
+	}
+	if len(b.LostKeys) > 0 {
+		state += ", " + terminal.Thousands(len(b.LostKeys)) + " lost before the backup"
 	}
 	if b.Waiting > 0 {
 		state += ", " + terminal.Thousands(b.Waiting) + " without imported key material"

@@ -60,6 +60,9 @@ func (b *OpenedBackup) Login(ctx context.Context, user string, password secret.B
 	return err
 }
 
+// ErrNotForEncryption is returned by CheckKey for a key without the attribute encrypt or decrypt.
+var ErrNotForEncryption = errors.New("hsmnode: the key is not made for encryption")
+
 // CheckKey checks that the user could encrypt and decrypt with the key that has this id. It returns hsmproto.CodeKeyNotFound if the key does not
 // exist.
 func (b *OpenedBackup) CheckKey(id []byte) error {
@@ -68,7 +71,7 @@ func (b *OpenedBackup) CheckKey(id []byte) error {
 	case refusal != nil:
 		return refusal
 	case !m.Attributes.Has(hsmstate.Encrypt | hsmstate.Decrypt):
-		return errors.New("hsmnode: the key is not made for encryption")
+		return ErrNotForEncryption
 	}
 	material, err := b.keys.wrap.open(m.Wrapped, m.ID)
 	clear(material)

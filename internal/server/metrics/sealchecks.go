@@ -15,12 +15,14 @@ var (
 		"check, 0 if it has none. Absent if unknown.")
 	foundDamage = describe("keyward_backup_found_damage", "1 if a backup found a corrupted key or record. "+
 		"Reset by the next complete backup.")
+	lostKeys = describe("keyward_lost_keys", "KMS keys whose cluster is gone or lacks their key material, as of "+
+		"the last complete backup. Absent for accounts without any.", "account")
 )
 
 // AddSealChecks registers the metrics of seals and backups. own returns this process's last check, and all the facts of the whole installation.
 // A scrape tests no seal.
 func (m *Metrics) AddSealChecks(own func() diagnosis.SealCheck, all func(context.Context) (diagnosis.InstallationFacts, error)) {
-	described := []*prometheus.Desc{startUnlocks, backupOpens, foundDamage}
+	described := []*prometheus.Desc{startUnlocks, backupOpens, foundDamage, lostKeys}
 	described = append(described, exposureMetrics...)
 	m.addCollector(described, func(ctx context.Context, to chan<- prometheus.Metric) {
 		if check := own(); check.Untried == "" {
@@ -31,6 +33,13 @@ func (m *Metrics) AddSealChecks(own func() diagnosis.SealCheck, all func(context
 			return // warnings.collect logs that the database cannot be read
 		}
 		to <- gauge(foundDamage, oneIf(facts.Damage != nil))
+		lost := make(map[string]int) // a repeated label would fail the whole scrape
+		for _, loss := range facts.Losses {
+			lost[loss.Account] += loss.Count
+		}
+		for account, count := range lost {
+			to <- gauge(lostKeys, float64(count), account)
+		}
 		collectExposure(facts, to)
 		for _, c := range diagnosis.ExamineInstallation(facts) {
 			if c.Name == diagnosis.CheckBackup && c.State != diagnosis.StateUnknown {
