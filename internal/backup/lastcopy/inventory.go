@@ -133,7 +133,7 @@ func (r *reader) read(ctx context.Context) error {
 		if b.State == types.BackupStateReady {
 			quality = Archived
 		}
-		if _, err := r.addBackup(ctx, b, quality); err != nil {
+		if _, err := r.addBackup(ctx, b, b.Scope.Account, quality); err != nil {
 			return err
 		}
 	}
@@ -153,7 +153,7 @@ func (r *reader) addCluster(ctx context.Context, c *cloudhsm.Cluster) error {
 		return err
 	}
 
-	listed, err := r.addBackup(ctx, latest, Usable)
+	listed, err := r.addBackup(ctx, latest, c.Scope.Account, Usable) // another account may have shared it
 	r.inCluster[c.ID] = make(map[BackingKey]bool)
 	for _, m := range listed {
 		r.inCluster[c.ID][m.BackingKey] = true
@@ -163,12 +163,14 @@ func (r *reader) addCluster(ctx context.Context, c *cloudhsm.Cluster) error {
 }
 
 // addBackup returns the key material that a cluster backup lists, and adds it if the contents are intact.
-func (r *reader) addBackup(ctx context.Context, b *cloudhsm.Backup, quality Quality) ([]Material, error) {
+func (r *reader) addBackup(
+	ctx context.Context, b *cloudhsm.Backup, account string, quality Quality,
+) ([]Material, error) {
 	if b.State == types.BackupStateDeleted || b.Content.Size == 0 {
 		return nil, nil
 	}
 
-	listed, err := r.list(ctx, b)
+	listed, err := r.list(ctx, b, account)
 	isBetter := func(m Material) bool { return r.copies[m] < quality }
 	if err != nil || !slices.ContainsFunc(listed, isBetter) {
 		return listed, err
@@ -184,10 +186,10 @@ func (r *reader) addBackup(ctx context.Context, b *cloudhsm.Backup, quality Qual
 	return listed, err
 }
 
-func (r *reader) list(ctx context.Context, b *cloudhsm.Backup) (listed []Material, _ error) {
+func (r *reader) list(ctx context.Context, b *cloudhsm.Backup, account string) (listed []Material, _ error) {
 	manifest, err := cloudhsm.ReadManifest(ctx, r.store, r.root, b)
 	if errors.Is(err, cloudhsm.ErrNoManifest) {
-		return []Material{{BackingKey: BackingKey{Account: b.Scope.Account}, Unlisted: b.ID}}, nil
+		return []Material{{BackingKey: BackingKey{Account: account}, Unlisted: b.ID}}, nil
 	}
 	if err != nil {
 		return nil, err
@@ -195,7 +197,7 @@ func (r *reader) list(ctx context.Context, b *cloudhsm.Backup) (listed []Materia
 
 	for _, k := range manifest.Keys {
 		if k.Owner == hsmproto.KMSUser && k.Class == hsmproto.ClassSecret {
-			id := BackingKey{b.Scope.Account, hex.EncodeToString(k.ID)}
+			id := BackingKey{account, hex.EncodeToString(k.ID)}
 			listed = append(listed, Material{BackingKey: id, Hash: k.Hash})
 		}
 	}

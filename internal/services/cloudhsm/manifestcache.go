@@ -28,6 +28,7 @@ type cachedManifest struct {
 	manifest    *hsmproto.Manifest // nil if unknown
 	incarnation string             // of the HSM that reported manifest; empty for a backup's
 	progress    hsmproto.Progress
+	backup      string // the ID of the backup that manifest is from, or ""
 }
 
 // NewManifestCache returns an empty cache.
@@ -79,15 +80,23 @@ func (m *ManifestCache) refresh(ctx context.Context, c *Cluster, e cachedManifes
 
 		manifest, err := s.manifestIfChanged(ctx, hsmID, e.manifest)
 		if err == nil {
-			e = cachedManifest{c.ID, manifest, status.IncarnationID, status.Progress}
+			e = cachedManifest{c.ID, manifest, status.IncarnationID, status.Progress, ""}
 		}
 		return err
 	})
 
-	lastHsmLeft := len(c.Hsms) == 0 && e.incarnation != ""
-	if err != nil && (e.manifest == nil || lastHsmLeft) {
-		if manifest, _, err := s.latestManifest(ctx, c); err == nil {
-			return cachedManifest{cluster: c.ID, manifest: manifest}
+	outdated := false
+	if len(c.Hsms) == 0 { // it has only the keys of its latest backup, which its owner can delete
+		latest, err := LatestBackup(ctx, s.store, c)
+		if errors.Is(err, ErrNoBackup) {
+			return cachedManifest{cluster: c.ID}
+		}
+		outdated = err == nil && latest.ID != e.backup
+	}
+
+	if err != nil && (e.manifest == nil || outdated) {
+		if manifest, b, err := s.latestManifest(ctx, c); err == nil {
+			return cachedManifest{cluster: c.ID, manifest: manifest, backup: b.ID}
 		}
 	}
 	return e
