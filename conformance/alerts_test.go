@@ -141,9 +141,11 @@ func TestAlertsOfClients(t *testing.T) {
 		defer func() { _ = c.Close() }() // the installation may have closed it
 	}
 	want := []string{"ConnectionsNearlyExhausted", "ManyBadSignatures", "UnusableKeyRequested", "KeyDeletionScheduled", "KeyMaterialExpires"}
-	if fire := firing(t, append(history, scrape(t, i))...); !slices.Equal(fire, want) {
+	history = append(history, scrape(t, i))
+	if fire := firing(t, history...); !slices.Equal(fire, want) {
 		t.Errorf("%v fire, want %v", fire, want)
 	}
+	wantAccount(t, history, want[2:]...)
 
 	trail := filepath.Join(i.Data, "trail")
 	if err := errors.Join(os.RemoveAll(trail), os.WriteFile(trail, nil, 0o600)); err != nil {
@@ -341,6 +343,7 @@ func TestAlertsOfAWrongClock(t *testing.T) {
 		fire := firing(t, scrape(t, node))
 		return slices.Contains(fire, "KeyHeldBack") && slices.Contains(fire, "ClocksDiffer")
 	})
+	wantAccount(t, [][]metric{scrape(t, node)}, "KeyHeldBack")
 }
 
 // TestAlertOfTooManyKeys fills the memory of a node with a grace. Each key has a large policy of its own.
@@ -408,6 +411,18 @@ func rules(t *testing.T) (all []rulefmt.Rule) {
 		all = append(all, group.Rules...)
 	}
 	return all
+}
+
+// wantAccount checks that some alerts name the management account.
+func wantAccount(t *testing.T, history [][]metric, alerts ...string) {
+	t.Helper()
+	for _, rule := range rules(t) {
+		for _, found := range evaluate(t, rule.Expr, history...) {
+			if slices.Contains(alerts, rule.Alert) && found.Metric.Get("account") != "111122223333" {
+				t.Errorf("%s has the labels %v", rule.Alert, found.Metric)
+			}
+		}
+	}
 }
 
 // firing returns the alerts whose expression is true after a history of scrapes, without waiting for their duration.

@@ -1,6 +1,6 @@
-# Alerts for Prometheus, which must scrape keyward as job "keyward".
+# Alerts for Prometheus, which must scrape keyward as job "keyward", with honor_labels: true.
 # Each runbook annotation is the path of the alert's entry in the manual.
-# The scope annotation comes from a separate query, so that alerts also fire without the info metrics.
+# The scope annotation of key stores and clusters comes from a separate query, so that alerts also fire without the info metrics.
 groups:
   - name: keyward-failures
     rules:
@@ -201,6 +201,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: 'Requests to {{ $labels.instance }} failed, because their key is pending deletion, or its key store or key material cannot be used.'
+          scope: &account-scope '{{ with $labels.account }}Account {{ . }}{{ end }}'
           runbook: docs/troubleshooting/alerts.md#unusablekeyrequested
       - alert: EndingSoon
         # The kinds that are left out have alerts of their own. So has imported material, in its last week.
@@ -210,12 +211,14 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: 'An item of type {{ $labels.kind }} expires in {{ $value | humanizeDuration }}. Run keyward doctor --all to identify it and see what to do.'
+          scope: *account-scope
           runbook: docs/troubleshooting/alerts.md#endingsoon
       - alert: KeyDeletionScheduled
-        expr: min(keyward_ending_remaining_seconds{kind="key-deletion"})
+        expr: min by (account) (keyward_ending_remaining_seconds{kind="key-deletion"})
         labels: {severity: ticket}
         annotations:
           summary: A KMS key will be deleted in {{ $value | humanizeDuration }}. To identify it, run keyward doctor --all.
+          scope: *account-scope
           runbook: docs/troubleshooting/alerts.md#keydeletionscheduled
       - alert: KeyMaterialExpires
         # Short-lived key material is reported only in the last quarter of its lifetime.
@@ -226,13 +229,15 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: The imported key material of a KMS key expires in {{ $value | humanizeDuration }}. The key cannot be used after that.
+          scope: *account-scope
           runbook: docs/troubleshooting/alerts.md#keymaterialexpires
       - alert: KeyHeldBack
-        expr: max by (key, region) (keyward_key_held_back) == 1
+        expr: max by (key, account, region) (keyward_key_held_back) == 1
         for: 1m
         labels: {severity: ticket}
         annotations:
           summary: 'The clock may be wrong, so the deletion of KMS key {{ $labels.key }} in {{ $labels.region }}, or of its expired key material, is postponed. Run: keyward clock show'
+          scope: *account-scope
           runbook: docs/troubleshooting/alerts.md#keyheldback
       - alert: ClockJumped
         expr: max(keyward_clock_gap_seconds) > 7 * 86400 or (max(keyward_clock_gap_seconds) > 86400 and count(keyward_key_held_back))

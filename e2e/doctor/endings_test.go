@@ -43,7 +43,7 @@ aws kms schedule-key-deletion --key-id $key > /dev/null; echo $key`, ""))
 	if out, status := run(t, i, nil, "doctor"); status != 0 || strings.Count(keywardtest.Unwrap(out), "deletion waiting period") != 1 || !strings.Contains(out, key) {
 		t.Errorf("with a scheduled deletion, status %d:\n%s", status, out)
 	}
-	keywardtest.WantTexts(t, metrics(), `keyward_ending_remaining_seconds{kind="key-deletion",state="due"} 2.59`)
+	keywardtest.WantTexts(t, metrics(), `keyward_ending_remaining_seconds{account="111122223333",kind="key-deletion",state="due"} 2.59`)
 	_, blind := user(t, i, "blind", fmt.Sprintf(everythingBut, "kms:DescribeKey"))
 	if out, _ := run(t, i, blind, "doctor", "--expirations"); strings.Contains(out, key) {
 		t.Errorf("a user sees a key without permission:\n%s", out)
@@ -83,7 +83,7 @@ keyward cloudhsm-cli configure-cli --client-cert-hsm-tls-file client30.crt --cli
 	if got := endings(t, i); !slices.Contains(got, "way-back at risk") || !slices.Contains(got, "client-certificate well") || !slices.Contains(got, "mtls-anchor well") {
 		t.Errorf("85 days after the enforcement: %q", got)
 	}
-	keywardtest.WantTexts(t, metrics(), `{kind="way-back",state="due"}`, `{kind="mtls-anchor",state="later"}`)
+	keywardtest.WantTexts(t, metrics(), `,kind="way-back",state="due"}`, `,kind="mtls-anchor",state="later"}`)
 	i.Shell("", `for id in `+strings.Join(strings.Fields(backup), " ")+`; do aws cloudhsmv2 modify-backup-attributes --never-expires --backup-id $id; done`, "")
 	i.Shell(dir, "cat ended.crt > client30.crt", "")
 	if got := endings(t, i); slices.Contains(got, "way-back at risk") || !slices.Contains(got, "client-certificate at risk") {

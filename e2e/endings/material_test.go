@@ -28,7 +28,7 @@ func TestMaterialWarningsFitTheLifetime(t *testing.T) {
 		out := s.i.Shell(s.dir, `keyward clock confirm
 			keyward doctor && echo status 0 || echo status $?
 			curl -fsS "$AWS_ENDPOINT_URL/metrics" | grep ^keyward_ending`, "")
-		keywardtest.WantTexts(t, out, status, `{kind="imported-material",state="`+state+`"}`)
+		keywardtest.WantTexts(t, out, status, `,kind="imported-material",state="`+state+`"}`)
 	}
 
 	weekly := s.createKey(kms.CreateKeyInput{Origin: types.OriginTypeExternal})

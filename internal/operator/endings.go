@@ -57,7 +57,8 @@ func (s *DoctorService) listEndings(ctx context.Context, c *operation.Call, _ *L
 		return policy.Evaluate(new(c.RequestFor(on))).Allowed
 	})
 	facts, nodesErr := s.SelfChecks.Last(ctx)
-	all := slices.Concat(keys, others)
+	next, nextErr := s.nextKeyEndings(ctx)
+	all := slices.Concat(keys, mostUrgent(next, s.Clock.Now()), others)
 	for _, p := range facts.Processes {
 		for _, e := range p.Endings {
 			e.Node = p.Node
@@ -85,7 +86,7 @@ func (s *DoctorService) listEndings(ctx context.Context, c *operation.Call, _ *L
 		}
 	}
 	slices.SortStableFunc(out.Endings, func(a, b Ending) int { return cmp.Compare(a.RemainingSeconds, b.RemainingSeconds) })
-	if err := errors.Join(keysErr, othersErr, nodesErr); err != nil {
+	if err := errors.Join(keysErr, nextErr, othersErr, nodesErr); err != nil {
 		s.Log.Warn("listing what ends on a date failed in part", "error", err)
 		out.Problem = new("Some expiration dates could not be read. See the server log for the cause.")
 	} else if more {
@@ -94,29 +95,27 @@ func (s *DoctorService) listEndings(ctx context.Context, c *operation.Call, _ *L
 	return out, nil
 }
 
-// AllEndings returns the endings of all accounts as this process sees them, for the metric. Of the keys, it has only the next of each kind.
+// AllEndings returns the endings of all accounts as this process sees them, for the metric. Of the keys, it has only each account's next of each kind.
 func (s *DoctorService) AllEndings(ctx context.Context) ([]diagnosis.Ending, error) {
+	keys, keysErr := s.nextKeyEndings(ctx)
 	all, err := s.endings(ctx, rulesInterval, func(*cloudhsm.Cluster) bool { return true })
+	all = append(all, keys...)
 	for n, e := range all {
 		all[n] = e.At(time.Now(), s.Clock.Offset())
 	}
-	return all, err
+	return all, errors.Join(keysErr, err)
 }
 
 // anyAccount is the account of the entries that stand for the next key of the whole installation.
 const anyAccount = "*"
 
-// endings returns all that it can read. It asks the HSMs of selected clusters, unless their answer is younger than maxAge.
+// endings returns all that it can read, except for keys. It asks the HSMs of selected clusters, unless their answer is younger than maxAge.
 func (s *DoctorService) endings(ctx context.Context, maxAge time.Duration, selected func(*cloudhsm.Cluster) bool) ([]diagnosis.Ending, error) {
 	all := s.OwnEndings()
 	roots, rootsErr := s.groups.Keys.Enclaves.Roots(ctx)
 	for _, root := range roots {
 		all = append(all, diagnosis.CertificateEnding("enclave-root", "The enclave root certificate "+root.Subject.String(), root)...)
 	}
-	keys, keysErr := s.Keys.Catalog.Condition(ctx)
-	all = append(all, inScope(arn.Scope{Account: anyAccount}, deletionEnding(anyKey, keys.NextDeletion))...)
-	material, materialErr := s.nextMaterialEnding(ctx, keys.NextExpiry)
-	all = append(all, inScope(arn.Scope{Account: anyAccount}, material)...)
 	clusters, err := s.groups.HSMs.Clusters.Conditions(ctx)
 	for _, c := range clusters {
 		if len(c.Hsms) > 0 {
@@ -127,7 +126,7 @@ func (s *DoctorService) endings(ctx context.Context, maxAge time.Duration, selec
 			all, err = append(all, inScope(c.Cluster.Scope, found)...), errors.Join(err, failed)
 		}
 	}
-	return all, errors.Join(rootsErr, keysErr, materialErr, err)
+	return all, errors.Join(rootsErr, err)
 }
 
 func inScope(scope arn.Scope, all []diagnosis.Ending) []diagnosis.Ending {

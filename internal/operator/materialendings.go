@@ -1,10 +1,13 @@
 package operator
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
+	"keyward/internal/base/arn"
 	"keyward/internal/diagnosis"
 	"keyward/internal/services/kms/keys"
 )
@@ -35,18 +38,42 @@ func materialEnding(key string, lifetimes []keys.Lifetime, now time.Time) []diag
 	return all[:1]
 }
 
-// nextMaterialEnding returns the materialEnding of the whole installation. next is the earliest
-// expiry, or zero if there is none.
-func (s *DoctorService) nextMaterialEnding(ctx context.Context, next time.Time) ([]diagnosis.Ending, error) {
-	if next.IsZero() {
-		return nil, nil
+// nextKeyEndings returns the next deletion and the materialEnding of each account.
+func (s *DoctorService) nextKeyEndings(ctx context.Context) (all []diagnosis.Ending, _ error) {
+	next, err := s.Keys.Catalog.NextEndings(ctx)
+	for account, date := range next.Deletions {
+		all = append(all, inScope(arn.Scope{Account: account}, deletionEnding(anyKey, date))...)
+	}
+	if len(next.Expiries) == 0 {
+		return all, err
 	}
 
 	now := s.Clock.Now()
 	horizon := now.Add(diagnosis.EndingKinds[importedMaterial].Notice)
-	lifetimes, err := s.Keys.Catalog.ExpiringMaterial(ctx, horizon, maxEndingKeys)
-	if len(lifetimes) == 0 { // it is beyond the horizon, or its key cannot be read
-		lifetimes = []keys.Lifetime{{To: next}}
+	expiring, expiringErr := s.Keys.Catalog.ExpiringMaterial(ctx, horizon, maxEndingKeys)
+
+	for account, date := range next.Expiries {
+		lifetimes := expiring[account]
+		if len(lifetimes) == 0 { // it is beyond the horizon or the limit, or its key cannot be read
+			lifetimes = []keys.Lifetime{{To: date}}
+		}
+		all = append(all, inScope(arn.Scope{Account: account}, materialEnding(anyKey, lifetimes, now))...)
 	}
-	return materialEnding(anyKey, lifetimes, now), err
+	return all, errors.Join(err, expiringErr)
+}
+
+// mostUrgent reduces the result of nextKeyEndings to one entry of each kind, for anyAccount.
+func mostUrgent(all []diagnosis.Ending, now time.Time) []diagnosis.Ending {
+	rank := func(e diagnosis.Ending) int {
+		if now.Before(e.WarnFrom) {
+			return 1
+		}
+		return 0
+	}
+
+	slices.SortFunc(all, func(a, b diagnosis.Ending) int {
+		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(rank(a), rank(b)), a.End.Compare(b.End))
+	})
+	all = slices.CompactFunc(all, func(a, b diagnosis.Ending) bool { return a.Kind == b.Kind })
+	return inScope(arn.Scope{Account: anyAccount}, all)
 }

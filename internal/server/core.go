@@ -379,6 +379,7 @@ func (i *core) openHandler(context.Context) (err error) {
 		Overloaded:    i.metrics.ObserveOverload,
 		Traffic:       &i.traffic,
 		Explain:       setFailureCause,
+		Failed:        i.metrics.AddUnusableKeys(i.identity.Accounts),
 	})
 	if err == nil {
 		i.metrics.AddEndings(i.operators.Doctor.AllEndings, loglimit.New(i.common.Log))

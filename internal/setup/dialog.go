@@ -172,7 +172,8 @@ func (h *host) printNextSteps() error {
 	}
 
 	h.printf("\nPrometheus needs a copy of /usr/share/keyward/alerts.yml, and these entries:\n")
-	h.printf("  rule_files: [alerts.yml]\n  scrape_configs:\n    - job_name: keyward\n      scheme: %s\n", public.Scheme)
+	h.printf("  rule_files: [alerts.yml]\n  scrape_configs:\n    - job_name: keyward\n      honor_labels: true\n")
+	h.printf("      scheme: %s\n", public.Scheme)
 	if endpoint.CABundle != "" {
 		h.printf("      tls_config: {ca_file: endpoint.crt}\n")
 	}

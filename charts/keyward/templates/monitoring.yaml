@@ -15,7 +15,7 @@ spec:
   endpoints:
     - port: https
       scheme: https
-      honorLabels: true # keyward has its own label "service"
+      honorLabels: true # keyward has its own labels, such as "service" and "region"
       tlsConfig:
         {{- with $monitoring.tlsConfig }}
         {{- toYaml . | nindent 8 }}

@@ -55,6 +55,9 @@ type Config struct {
 	// the exception's code (empty on success) and the time since the request's head arrived. Names that do
 	// not exist are replaced by "other", so the set of values is bounded and they may be metric labels.
 	Observe func(service, operation, code string, took time.Duration)
+	// Failed is called for each failed request of an authenticated caller, with the exception's code.
+	// The event is valid only during the call.
+	Failed func(event *audit.Event, code string)
 	// Finished is called for each request, before its response is sent.
 	Finished func(Outcome)
 	// Caches is set if other processes change the database, too.
@@ -173,6 +176,9 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	if x.failure != nil && h.config.Explain != nil {
 		h.config.Explain(w.Header(), x.failure)
+	}
+	if status.code != "" && x.authenticated() && h.config.Failed != nil {
+		h.config.Failed(x.event, status.code)
 	}
 	send(w, &x, status, body)
 	if *out = x.answer; r.ProtoMajor == 1 { // an HTTP/2 stream that was cut off may still be sending

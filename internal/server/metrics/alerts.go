@@ -86,12 +86,12 @@ var (
 		"HSM user other than kmsuser.", "cluster")
 	allKeys    = describe("keyward_keys", "KMS keys in all accounts.")
 	doomedKeys = describe("keyward_keys_pending_deletion", "KMS keys that are pending deletion.")
-	deletion   = describe("keyward_key_deletion_remaining_seconds", "Time until the next KMS key is deleted. "+
-		"Absent if no key is pending deletion.")
-	expiry = describe("keyward_key_material_remaining_seconds", "Time until the next imported key material "+
-		"expires. Absent if no key material expires.")
+	deletion   = describe("keyward_key_deletion_remaining_seconds", "Time until the account's next KMS key is deleted. "+
+		"Absent if no key is pending deletion.", "account")
+	expiry = describe("keyward_key_material_remaining_seconds", "Time until the account's next imported key material "+
+		"expires. Absent if no key material expires.", "account")
 	heldBack = describe("keyward_key_held_back", "1 for KMS keys whose deletion or key material removal is "+
-		"postponed because the clock may be wrong. Only the first keys are listed.", "key", "region")
+		"postponed because the clock may be wrong. Only the first keys are listed.", "key", "account", "region")
 	losses = describe("keyward_database_losses", "Periods in which the database lost acknowledged changes, "+
 		"and which an operator has not yet confirmed.")
 	backupTime = describe("keyward_last_backup_timestamp_seconds", "Time of the installation's last backup or "+
@@ -213,13 +213,18 @@ func (w warnings) collectKeys(ctx context.Context, to chan<- prometheus.Metric) 
 	if err != nil {
 		return fmt.Errorf("reading the condition of the keys: %w", err)
 	}
+	next, err := w.Keys.Catalog.NextEndings(ctx)
+	if err != nil {
+		return fmt.Errorf("reading when keys end: %w", err)
+	}
+
 	to <- gauge(allKeys, float64(c.Keys))
 	to <- gauge(doomedKeys, float64(c.PendingDeletion))
-	if !c.NextDeletion.IsZero() {
-		to <- gauge(deletion, c.NextDeletion.Sub(w.Clock.Now()).Seconds())
+	for account, date := range next.Deletions {
+		to <- gauge(deletion, date.Sub(w.Clock.Now()).Seconds(), account)
 	}
-	if !c.NextExpiry.IsZero() {
-		to <- gauge(expiry, c.NextExpiry.Sub(w.Clock.Now()).Seconds())
+	for account, date := range next.Expiries {
+		to <- gauge(expiry, date.Sub(w.Clock.Now()).Seconds(), account)
 	}
 	return nil
 }
@@ -230,7 +235,7 @@ const maxHeldBack = 20
 func (w warnings) collectHeldBack(ctx context.Context, to chan<- prometheus.Metric) error {
 	held, err := w.Keys.Life.HeldBack(ctx)
 	for _, k := range held[:min(len(held), maxHeldBack)] {
-		to <- gauge(heldBack, 1, k.ID, k.Scope.Region)
+		to <- gauge(heldBack, 1, k.ID, k.Scope.Account, k.Scope.Region)
 	}
 	return err
 }

@@ -10,7 +10,8 @@ import (
 )
 
 var endingLeft = describe("keyward_ending_remaining_seconds",
-	`Time until the next thing of a kind ends. state is "due" for those whose warning has begun, and "later" for the others.`, "kind", "state")
+	`Time until the next thing of a kind ends. state is "due" for those whose warning has begun, and "later" for the others. `+
+		"account is empty for what belongs to the installation.", "kind", "state", "account")
 
 // AddEndings registers the metric of diagnosis.EndingKinds. list may return a part with an error.
 func (m *Metrics) AddEndings(list func(context.Context) ([]diagnosis.Ending, error), log *slog.Logger) {
@@ -19,9 +20,9 @@ func (m *Metrics) AddEndings(list func(context.Context) ([]diagnosis.Ending, err
 		if err != nil {
 			log.Error("computing metrics failed", "error", err)
 		}
-		next := map[[2]string]int64{}
+		next := map[[3]string]int64{}
 		for _, e := range all {
-			labels := [2]string{e.Kind, "due"}
+			labels := [3]string{e.Kind, "due", e.Account}
 			if e.State == diagnosis.StateWell {
 				labels[1] = "later"
 			}

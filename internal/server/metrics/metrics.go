@@ -26,16 +26,11 @@ type Metrics struct {
 	registry *prometheus.Registry
 	requests *prometheus.CounterVec
 	took     *prometheus.HistogramVec
-	// unusable also counts the calls that failed with invalidState. It begins with 0, so that the first one is an increase.
-	unusable prometheus.Counter
 	overload *prometheus.CounterVec
 
 	writes       prometheus.Histogram // of events
 	failedWrites prometheus.Counter
 }
-
-// invalidState is the exception for keys that are pending deletion, and for keys in key stores that cannot be used.
-const invalidState = "KMSInvalidStateException"
 
 // New returns the metrics of requests, events and the process. The methods whose names begin with Add register the others.
 func New() *Metrics {
@@ -51,11 +46,6 @@ func New() *Metrics {
 			Help:    "Time from receiving the request headers to sending the response.",
 			Buckets: buckets,
 		}, []string{"service", "operation"}),
-		unusable: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "keyward_unusable_key_calls_total",
-			Help: "Requests that failed with " + invalidState + ": the key is pending deletion, " +
-				"or its key store or key material cannot be used.",
-		}),
 		overload: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "keyward_overload_throttled_total",
 			Help: "Requests that were throttled because keyward was overloaded, by reason. Excludes throttling by request quotas.",
@@ -71,10 +61,10 @@ func New() *Metrics {
 		}),
 	}
 	for _, reason := range []operation.Overload{operation.Queued, operation.ClientLeft, operation.Backlog, operation.Refusals} {
-		m.overload.WithLabelValues(string(reason)) // begins with 0, like unusable
+		m.overload.WithLabelValues(string(reason)) // begins with 0, so that the first one is an increase
 	}
 	m.registry.MustRegister(
-		m.requests, m.took, m.unusable, m.overload, m.writes, m.failedWrites,
+		m.requests, m.took, m.overload, m.writes, m.failedWrites,
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collectors.NewBuildInfoCollector(),
 	)
 	return m
@@ -88,9 +78,6 @@ func (m *Metrics) Handler() http.Handler {
 // ObserveCall implements wire.Config.Observe.
 func (m *Metrics) ObserveCall(service, operation, code string, took time.Duration) {
 	m.requests.WithLabelValues(service, operation, code).Inc()
-	if code == invalidState {
-		m.unusable.Inc()
-	}
 	m.took.WithLabelValues(service, operation).Observe(took.Seconds())
 }
 

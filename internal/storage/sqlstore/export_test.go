@@ -17,7 +17,6 @@ var (
 	AliasesOfKey        = aliasesOfKey.text()
 	CountAliases        = countAliases
 	KeysPendingDeletion = keysPendingDeletion
-	NextExpiry          = nextExpiry
 	DeletionsOf         = deletionsOf
 	ExpiriesOf          = expiriesOf
 	WaitingPrimaries    = waitingPrimaries

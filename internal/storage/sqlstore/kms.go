@@ -69,9 +69,11 @@ func unused(table string) string {
 
 const (
 	// The conditions on deletion_ms and due_ms must match the conditions of the partial indexes.
-	keysPendingDeletion = `SELECT count(*), coalesce(min(deletion_ms), 0) FROM kms_key WHERE deletion_ms > 0`
-	nextExpiry          = `SELECT coalesce((SELECT due_ms FROM kms_key WHERE due_ms > 0 AND deletion_ms = 0 AND origin = 'EXTERNAL'
-		ORDER BY due_ms LIMIT 1), 0)`
+	keysPendingDeletion = `SELECT count(*) FROM kms_key WHERE deletion_ms > 0`
+	nextDeletions       = `SELECT account, min(deletion_ms) FROM kms_key INDEXED BY kms_key_deletion
+		WHERE deletion_ms > 0 GROUP BY account`
+	nextExpiries = `SELECT account, min(due_ms) FROM kms_key INDEXED BY kms_key_expiry
+		WHERE due_ms > 0 AND deletion_ms = 0 AND origin = 'EXTERNAL' GROUP BY account`
 	// SQLite begins the search in the index at the first condition.
 	deletionsOf = `SELECT id, deletion_ms FROM kms_key INDEXED BY kms_key_deletion
 		WHERE (deletion_ms, id) > (?, ?) AND deletion_ms > 0 AND deletion_ms <= ? AND account = ? AND region = ? ORDER BY deletion_ms, id LIMIT ?`
@@ -148,17 +150,35 @@ func (s *kmsStore) Due(ctx context.Context, now time.Time, limit int) ([]*keys.K
 	return keyTable.by("", ` AND due_ms > 0 AND due_ms <= ? ORDER BY due_ms LIMIT ?`).page(ctx, s.db.read, limit, millis(now))
 }
 
-// Condition implements keys.Store. Rotations and transient states of imported material are due only for a moment, so that other due times are
-// expiries.
+// Condition implements keys.Store.
 func (s *kmsStore) Condition(ctx context.Context) (c keys.Condition, err error) {
 	err = s.db.read.QueryRowContext(ctx, `SELECT coalesce(sum(keys), 0) FROM kms_key_count`).Scan(&c.Keys)
 	if err == nil {
-		err = s.db.read.QueryRowContext(ctx, keysPendingDeletion).Scan(&c.PendingDeletion, asMillis(&c.NextDeletion))
-	}
-	if err == nil {
-		err = s.db.read.QueryRowContext(ctx, nextExpiry).Scan(asMillis(&c.NextExpiry))
+		err = s.db.read.QueryRowContext(ctx, keysPendingDeletion).Scan(&c.PendingDeletion)
 	}
 	return c, err
+}
+
+// NextEndings implements keys.Store. Rotations and transient states of imported material are due
+// only for a moment, so that other due times are expiries.
+func (s *kmsStore) NextEndings(ctx context.Context) (next keys.NextEndings, err error) {
+	if next.Deletions, err = s.datesByAccount(ctx, nextDeletions); err == nil {
+		next.Expiries, err = s.datesByAccount(ctx, nextExpiries)
+	}
+	return next, err
+}
+
+func (s *kmsStore) datesByAccount(ctx context.Context, query string) (map[string]time.Time, error) {
+	dates := make(map[string]time.Time)
+
+	_, err := queryAll(ctx, s.db.read, func(row scanner) (account string, err error) {
+		var date time.Time
+		if err = row.Scan(&account, asMillis(&date)); err == nil {
+			dates[account] = date
+		}
+		return account, err
+	}, query)
+	return dates, err
 }
 
 // Expiring implements keys.Store.

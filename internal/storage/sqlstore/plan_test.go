@@ -27,7 +27,6 @@ func TestQueriesAreServedByIndexes(t *testing.T) {
 		{sqlstore.AliasesOfKey, "kms_alias USING INDEX kms_alias_key (account=? AND region=? AND key_id=? AND name>?)"},
 		{sqlstore.CountAliases, "kms_alias USING COVERING INDEX kms_alias_key (account=? AND region=? AND key_id=?)"},
 		{sqlstore.KeysPendingDeletion, "kms_key USING COVERING INDEX kms_key_deletion (deletion_ms>?)"},
-		{sqlstore.NextExpiry, "kms_key USING INDEX kms_key_expiry (due_ms>?)"},
 		{sqlstore.DeletionsOf, "kms_key USING INDEX kms_key_deletion (deletion_ms>? AND deletion_ms<?)"},
 		{sqlstore.ExpiriesOf, "kms_key USING INDEX kms_key_expiry (due_ms>? AND due_ms<?)"},
 		{sqlstore.WaitingPrimaries, "kms_key USING INDEX sqlite_autoindex_kms_key_1 (account=? AND region=? AND id>? AND id<?)"},

@@ -68,7 +68,18 @@ func condition(t *testing.T, e engine[keys.Store]) {
 	insert(t, e.Store, rotated, imported(time.Time{}))
 	check(keys.Condition{Keys: 2})
 	insert(t, e.Store, deleted(newKey(here), day(9)), deleted(newKey(there), day(8)), imported(day(6)), imported(day(5)), deleted(imported(day(4)), day(10)))
-	check(keys.Condition{Keys: 7, PendingDeletion: 3, NextDeletion: day(8), NextExpiry: day(5)})
+	check(keys.Condition{Keys: 7, PendingDeletion: 3})
+
+	teamDeletion, teamExpiry := deleted(newKey(here), day(20)), imported(day(30))
+	const team = "777788889999"
+	teamDeletion.Scope.Account = team
+	teamExpiry.Scope.Account = team
+	insert(t, e.Store, teamDeletion, teamExpiry)
+
+	next := must.Value(e.Store.NextEndings(t.Context()))(t)
+	wantEqual(t, []time.Time{day(8), day(20), day(5), day(30)}, []time.Time{
+		next.Deletions[there.Account], next.Deletions[team], next.Expiries[there.Account], next.Expiries[team],
+	})
 
 	expiring := must.Value(e.Store.Expiring(t.Context(), day(5), 10))(t)
 	if len(expiring) != 1 || !expiring[0].Material.ValidTo.Equal(day(5)) {

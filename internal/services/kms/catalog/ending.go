@@ -124,14 +124,19 @@ func (s *Service) Condition(ctx context.Context) (keys.Condition, error) {
 	return s.Store.Condition(ctx)
 }
 
-// ExpiringMaterial returns the key material lifetimes of the next limit keys, in all accounts and
-// Regions, whose imported key material expires before a time.
-func (s *Service) ExpiringMaterial(ctx context.Context, before time.Time, limit int) ([]keys.Lifetime, error) {
+// NextEndings returns the next deletion and the next expiry of each account.
+func (s *Service) NextEndings(ctx context.Context) (keys.NextEndings, error) {
+	return s.Store.NextEndings(ctx)
+}
+
+// ExpiringMaterial returns, by account, the key material lifetimes of the next limit keys whose
+// imported key material expires before a time.
+func (s *Service) ExpiringMaterial(ctx context.Context, before time.Time, limit int) (map[string][]keys.Lifetime, error) {
 	expiring, err := s.Store.Expiring(ctx, before, limit)
 
-	var all []keys.Lifetime
+	all := make(map[string][]keys.Lifetime)
 	for _, k := range expiring {
-		all = append(all, k.Lifetimes()...)
+		all[k.Scope.Account] = append(all[k.Scope.Account], k.Lifetimes()...)
 	}
 	return all, err
 }

@@ -6,14 +6,16 @@ import (
 	"time"
 )
 
-// Condition describes which keys will soon be unusable for good.
+// Condition counts the keys.
 type Condition struct {
 	Keys            int
 	PendingDeletion int
-	// NextDeletion is when the next key will be deleted. It is zero if none is pending deletion.
-	NextDeletion time.Time
-	// NextExpiry is when the next imported key material expires. It is zero if none does.
-	NextExpiry time.Time
+}
+
+// NextEndings says, by account, when the next key will be deleted and when the next imported key
+// material expires. Accounts without such a key have no entry.
+type NextEndings struct {
+	Deletions, Expiries map[string]time.Time
 }
 
 // Ending is a key whose deletion or expiry is scheduled.

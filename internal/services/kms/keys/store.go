@@ -56,6 +56,8 @@ type Store interface {
 	// Condition returns the condition of the keys in all scopes. Its cost must not depend on the number of keys, only on that of keys
 	// pending deletion.
 	Condition(ctx context.Context) (Condition, error)
+	// NextEndings covers all accounts. Its cost must not depend on the number of keys that do not end.
+	NextEndings(ctx context.Context) (NextEndings, error)
 	// Expiring is Due for keys with imported key material that are not pending deletion.
 	Expiring(ctx context.Context, before time.Time, limit int) ([]*Key, error)
 	// Ending returns up to limit keys of a scope that end before a time, the next one first and those without a time last. The list
