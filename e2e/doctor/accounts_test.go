@@ -164,11 +164,7 @@ func (p *patient) followRunbook(link string, broken team) {
 	// Only the team knows the password of its HSM admin.
 	fix := fmt.Sprintf("(echo y; cat %s/hsms/admin-password; echo; echo y) | HOME=$PWD %s",
 		broken.account, printed("keyward doctor .*--fix"))
-	if p.isNode { // these nodes are no installed service, so the doctor does not know their seal
-		p.sh("fails 4 " + printed("keyward doctor .*--fix"))
-		fix = printed(`eval .*`) + "\n" + fix
-	}
-	p.sh(fix)
+	p.sh(printed(`eval .*`) + "\n" + fix)
 }
 
 type alert struct{ Labels, Annotations map[string]string }
@@ -180,9 +176,13 @@ func startPrometheus(t *testing.T, i *keywardtest.Installation) func(name string
 	}
 
 	dir, address := t.TempDir(), acmetest.FreeAddress(t)
-	config := fmt.Sprintf("global: {scrape_interval: 1s, evaluation_interval: 1s}\nrule_files: [%s]\n"+
-		"scrape_configs: [{job_name: keyward, static_configs: [{targets: ['%s']}]}]\n",
-		must.Get(filepath.Abs("../../docs/alerts.yml")), strings.TrimPrefix(i.Endpoint, "http://"))
+
+	// The manual's configuration, without TLS, and with target labels that keyward also has.
+	config := keywardtest.Blocks(t, "../../docs/operations/monitoring.md", "nodes", "yaml")[0].Text
+	config = regexp.MustCompile(`(?m)^ *(scheme|tls_config|static_configs):.*\n?`).ReplaceAllString(config, "")
+	config = strings.Replace(config, "alerts.yml", must.Get(filepath.Abs("../../docs/alerts.yml")), 1)
+	config += fmt.Sprintf("    static_configs: [{targets: ['%s'], labels: {account: ops, region: dc-2, state: live}}]\n"+
+		"global: {scrape_interval: 1s, evaluation_interval: 1s}\n", strings.TrimPrefix(i.Endpoint, "http://"))
 	must.Do(t, os.WriteFile(filepath.Join(dir, "prometheus.yml"), []byte(config), 0o600))
 
 	prometheus := exec.CommandContext(t.Context(), "prometheus",
@@ -206,6 +206,27 @@ func startPrometheus(t *testing.T, i *keywardtest.Installation) func(name string
 		}
 		return nil
 	}
+}
+
+// The caller of a shared key is in the management account, but the alerts go to the key's.
+func TestAlertsOfKeysNameTheirAccount(t *testing.T) {
+	p, m := hostWithTeam(t)
+	alerts := startPrometheus(t, p.Installation)
+
+	key := strings.TrimSpace(p.sh(m.as() + `aws kms create-key --query KeyMetadata.Arn --output text --policy '{"Statement":
+		{"Effect": "Allow", "Principal": {"AWS": ["444455556666", "111122223333"]}, "Action": "kms:*", "Resource": "*"}}'`))
+	p.sh(m.as() + "aws kms schedule-key-deletion --key-id " + key)
+
+	for _, name := range []string{"KeyDeletionScheduled", "UnusableKeyRequested"} {
+		p.Await(name, func() bool { return alerts(name) != nil })
+		if fired := alerts(name); fired.Labels["account"] != m.account || !strings.Contains(fired.Annotations["scope"], m.account) {
+			t.Errorf("%s does not name account %s: %v", name, m.account, fired)
+		}
+
+		// A single failure must cause the second alert.
+		p.sh("fails aws kms encrypt --plaintext eA== --region " + m.region + " --key-id " + key)
+	}
+	keywardtest.WantTexts(t, p.sh("keyward doctor --all || true"), filepath.Base(key))
 }
 
 // The restore leaves the team without any key, and only the operator may trace its ciphertext.

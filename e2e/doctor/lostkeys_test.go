@@ -39,19 +39,23 @@ func onHostAndNodes(t *testing.T, test func(*testing.T, *patient)) {
 	for name, isNode := range map[string]bool{"host": false, "nodes": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			p := &patient{t: t, dir: t.TempDir(), isNode: isNode}
-			must.Do(t, os.Mkdir(filepath.Join(p.dir, "backups"), 0o700))
-
-			if isNode {
-				p.options.Args = []string{"--dev"}
-				p.Installation = keywardtest.Nodes(t, postgrestest.Database(t, ""), 2, p.options)[0]
-			} else {
-				p.options.Args = []string{"--dev", "--empty", "--seal-key", filepath.Join(p.dir, "seal.key")}
-				p.Installation = keywardtest.Start(t, p.options)
-			}
-			test(t, p)
+			test(t, newPatient(t, isNode))
 		})
 	}
+}
+
+func newPatient(t *testing.T, isNode bool) *patient {
+	p := &patient{t: t, dir: t.TempDir(), isNode: isNode}
+	must.Do(t, os.Mkdir(filepath.Join(p.dir, "backups"), 0o700))
+
+	if isNode {
+		p.options.Args = []string{"--dev"}
+		p.Installation = keywardtest.Nodes(t, postgrestest.Database(t, ""), 2, p.options)[0]
+	} else {
+		p.options.Args = []string{"--dev", "--empty", "--seal-key", filepath.Join(p.dir, "seal.key")}
+		p.Installation = keywardtest.Start(t, p.options)
+	}
+	return p
 }
 
 // sh runs a script. "${owner[@]}" has the flags of a command that needs the seal.

@@ -77,6 +77,8 @@ func (r *KeyReturn) readCandidates(
 		all[n].Source = source
 		all[n].isPartial = slices.Contains(partial, k.ARN())
 	}
+
+	r.noteAccess(ctx, source, file, all)
 	return all, nil
 }
 

@@ -61,6 +61,9 @@ type KeyReturn struct {
 	root    *rootkey.Ring
 	restore installation.LastRestore
 	history lineage // the backups from which the installation descends
+
+	access    map[string]*savedAccess // by account
+	accessErr error
 }
 
 // Open unlocks the root key of the installation that receives the keys.

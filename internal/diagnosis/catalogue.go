@@ -111,6 +111,7 @@ var Catalogue = []Kind{
 
 	{"calls-deleted-key-unverified", SeverityAtRisk, LinkCalls, guideStates, "key-refused.md", deletedKeysPossiblyInUse, nil},
 	{"calls-missing-key", SeverityAtRisk, LinkCalls, guideStates, "key-refused.md", missingKeys, nil},
+	{accessNotRestoredID, SeverityAtRisk, LinkKeys, guidePermissions, "key-refused.md", accessStillMissing, nil},
 	{"calls-denied", SeverityAtRisk, LinkKeys, guidePermissions, "key-refused.md", callsDenied, nil},
 	{"calls-inactive-key", SeverityAtRisk, LinkCalls, guidePermissions, "key-refused.md", inactiveAccessKeys, nil},
 	{"calls-alias", SeverityAtRisk, LinkCalls, guidePermissions, "key-refused.md", changedAliases, nil},

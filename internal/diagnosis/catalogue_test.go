@@ -41,6 +41,7 @@ var signs = map[string]func(*testing.T, *diagnosis.Facts){
 	"sessions-exhausted":   failedUse("KMSInternalException", "… PKCS #11 …"),
 	"keys-fail":            failedUse("KMSInvalidStateException", "…"),
 
+	"calls-access-not-restored":    deniedReturnedKey,
 	"calls-deleted-key":            callToDeletedKey("app"),
 	"calls-deleted-key-unverified": callToDeletedKey("another app"),
 	"calls-missing-key": func(t *testing.T, f *diagnosis.Facts) {

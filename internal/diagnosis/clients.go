@@ -78,7 +78,7 @@ func (k *FailingKey) judged(now time.Time, broken bool) []*streak {
 		if s.cause = k.judge(s, broken); k.isLockedOut(s, s.cause) {
 			s.cause = keyLocked
 		}
-		if k.AwaitsPolicy && s.Denied() && s.cause == ownFault {
+		if k.AwaitsPolicy && k.needsPolicy(s) {
 			s.cause = resetUnfinished
 		}
 	}
@@ -104,6 +104,9 @@ var outcomes = map[cause]struct{ state, text string }{
 	resetUnfinished: {StateAtRisk, ""},
 	keyLocked:       {StateBroken, ""},
 	unexplained:     {StateAtRisk, ""},
+
+	accessNotRestored: {StateAtRisk, ""},
+	maybeNotRestored:  {StateRefused, "The permission may be newer than the restored backup."},
 }
 
 // summarize makes one entry of the streaks that have the same error and cause.
@@ -195,6 +198,9 @@ func callsRefused(c *chain) (all []found) {
 	for k, streaks := range c.withCause(keyState) {
 		if !c.examines(k) {
 			f := k.withdrawal()
+			if c.isForeign(k.ARN) {
+				f.needs = needs{advice: []string{askAdministrators(k.ARN)}}
+			}
 			f.key = k
 			if when := k.Metadata.DeletionDate; when != nil {
 				f.ending = &EndingRef{Kind: "key-deletion", End: *when, KeyId: keyID(k.ARN)}
@@ -205,6 +211,18 @@ func callsRefused(c *chain) (all []found) {
 		}
 	}
 	return all
+}
+
+// isForeign reports whether a key belongs to another account than the examined one.
+func (f *Facts) isForeign(keyARN string) bool {
+	key, err := arn.Parse(keyARN)
+	return err == nil && f.Scope.Account != "" && key.Account != f.Scope.Account
+}
+
+// askAdministrators is the advice for a key that is out of use, and that the reader cannot manage.
+func askAdministrators(keyARN string) string {
+	return "Only a principal that the key policy allows can make " + keyARN + " usable again. " +
+		"Ask its administrators why it is out of use, and to enable it."
 }
 
 // callsDenied finds clients that seem to have lost a permission. That may be intended, and the key still works, so it is only a risk.
@@ -263,13 +281,18 @@ func (k *FailingKey) lostRights(s *streak, operations string) found {
 // callsFail finds keys whose last calls have failed in KMS for an unknown reason.
 func callsFail(c *chain) (all []found) {
 	for k, streaks := range c.withCause(unexplained) {
+		advice := "Check whether the key still fails: " + terminal.Command("keyward", "doctor", "--key", k.ARN)
+		if streaks[0].saysWithdrawn(k.ARN) { // and DescribeKey is denied, so that command would fail
+			advice = askAdministrators(k.ARN)
+		}
+
 		if !c.examines(k) || !c.Key.Use.Known() {
 			all = append(all, found{
 				key: k,
 				sentence: fmt.Sprintf("%s using %s failed with %s and has not succeeded since.",
 					streaks[0].Name, k.Name, streaks[0].ErrorCode),
 				evidence: []Evidence{streaks[0].evidence()},
-				needs:    needs{advice: []string{"Check whether the key still fails: " + terminal.Command("keyward", "doctor", "--key", k.ARN)}},
+				needs:    needs{advice: []string{advice}},
 			})
 		}
 	}

@@ -104,14 +104,14 @@ func (c *chain) deletedKeys(wanted cause) (all []found) {
 		f.evidence = append(f.evidence, Evidence{Source: "cloudtrail:LookupEvents", Text: author})
 
 		intended := Step{Purpose: author + " If that was intended, stop the clients or configure them with another key."}
-		f.needs.steps = append([]Step{intended}, k.recovery()...)
+		f.needs.steps = append([]Step{intended}, k.recovery(c.isForeign(k.ARN))...)
 		all = append(all, f)
 	}
 	return all
 }
 
 // recovery returns the steps that bring the key back, if that is possible.
-func (k *DeletedKey) recovery() []Step {
+func (k *DeletedKey) recovery(isForeign bool) []Step {
 	if !k.Files.exists() { // AWS
 		return []Step{{Purpose: "A deleted KMS key cannot be restored, not even from a cluster backup. " +
 			"Only a related multi-Region key can still decrypt its ciphertexts."}}
@@ -119,7 +119,11 @@ func (k *DeletedKey) recovery() []Step {
 
 	outlook, holder := backupOutlook(k.Files, k.Created, k.Deleted)
 	bringBack := returnStep("Otherwise, bring the key back. "+outlook, k.ARN, k.Files.Value, holder)
-	return append([]Step{bringBack, enableStep(k.ARN)}, k.aliasSteps()...)
+	enable := enableStep(k.ARN)
+	if isForeign { // the shell of the other steps is for the examined account
+		enable = Step{Purpose: enable.Purpose + " The previous step prints the command."}
+	}
+	return append([]Step{bringBack, enable}, k.aliasSteps()...)
 }
 
 func (k *DeletedKey) aliasSteps() []Step {

@@ -35,7 +35,8 @@ func Diagnose(f Facts) Report {
 	r.ReportedEndings = append(r.findingEndings(), f.anchorEndings()...)
 	r.Account = f.Scope.Account
 	r.Region = f.Scope.Region
-	r.Unchecked = append(f.unseenHistory(), f.Skipped...)
+	r.AfterRestore = f.restoreAdvice()
+	r.Unchecked = slices.Concat(f.unseenHistory(), f.unseenAccessKeys(), f.Skipped)
 	r.Overloaded = len(f.Overloads) > 0
 	r.Status = r.OverallStatus()
 	return r

@@ -37,6 +37,12 @@ type Facts struct {
 	Skipped []Unknown
 	// HistorySince is when the events begin, if the retention or a restore has shortened them.
 	HistorySince time.Time
+	// Restore is nil unless the installation was restored in the RestoreWindow. DeniedRoles are read
+	// only then. They are the callers that cannot assume a role, and are not known to have done so.
+	Restore     *Restore
+	DeniedRoles []Denial
+	// UnusedReturns becomes RestoreAdvice.UnusedKeys.
+	UnusedReturns []string
 	// Overloads has an entry for each overloaded keyward server.
 	Overloads []traffic.Overload
 	// Records is empty with AWS.

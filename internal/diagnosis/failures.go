@@ -32,6 +32,9 @@ type FailingKey struct {
 	Lock *LockedKey // nil unless nobody can change its policy
 	// AwaitsPolicy is set if the key's policy was reset, and nobody has called PutKeyPolicy since.
 	AwaitsPolicy bool
+
+	Return   *KeyReturn // read if a call was denied
+	Restored bool       // Facts.Restore is set
 }
 
 // Count counts a principal's calls of an operation on a day.
@@ -97,19 +100,21 @@ type streak struct {
 type cause int
 
 const (
-	ended           cause = iota
-	ownFault              // the caller's request is wrong, or the caller never had the permission
-	keyState              // the key is disabled, or the like
-	lostRights            // the caller had the permission
-	storeFault            // the key store has a finding that explains it
-	noSessions            // sessionsExhausted reports it
-	cutOff                // an access key, alias or role was changed
-	neverUsed             // the key is deleted, and the caller never used it
-	unknownUse            // the key is deleted, and the caller may have used it
-	missingKey            // the key is gone, and no deletion is on record
-	lostMaterial          // the key lacks the key material of the ciphertext
-	resetUnfinished       // the reset of a key policy grants no access by itself
-	keyLocked             // only a new key policy helps, and nobody can set one
+	ended             cause = iota
+	ownFault                // the caller's request is wrong, or the caller never had the permission
+	keyState                // the key is disabled, or the like
+	lostRights              // the caller had the permission
+	storeFault              // the key store has a finding that explains it
+	noSessions              // sessionsExhausted reports it
+	cutOff                  // an access key, alias or role was changed
+	neverUsed               // the key is deleted, and the caller never used it
+	unknownUse              // the key is deleted, and the caller may have used it
+	missingKey              // the key is gone, and no deletion is on record
+	lostMaterial            // the key lacks the key material of the ciphertext
+	resetUnfinished         // the reset of a key policy grants no access by itself
+	keyLocked               // only a new key policy helps, and nobody can set one
+	accessNotRestored       // the key has returned from a backup without the caller's permission
+	maybeNotRestored        // the caller's permission may be newer than the restored backup
 	unexplained
 )
 
@@ -216,7 +221,7 @@ func (k *FailingKey) judgeRefusal(s *streak) cause {
 	changedSince := len(r.Changes.Value) > 0 && r.Changes.Value[0].Time.After(s.Time)
 	switch {
 	case !k.Worked(s.Principal, s.Name):
-		return ownFault
+		return k.judgeAfterRestore(s)
 	case r.Now.Known() && r.Now.Value.Allowed:
 		if changedSince {
 			return ended

@@ -78,7 +78,15 @@ func lockedKeysInUse(c *chain) (all []found) {
 	return all
 }
 
-// unfinishedResets finds clients that are denied between the two steps that unlock a key.
+// needsPolicy reports whether a streak without a known cause can follow from an unfinished reset.
+func (k *FailingKey) needsPolicy(s *streak) bool {
+	if s.Denied() {
+		return slices.Contains([]cause{ownFault, accessNotRestored, maybeNotRestored}, s.cause)
+	}
+	return s.cause == unexplained && s.saysWithdrawn(k.ARN)
+}
+
+// unfinishedResets finds clients that fail between the two steps that unlock a key.
 func unfinishedResets(c *chain) (all []found) {
 	for k, streaks := range c.withCause(resetUnfinished) {
 		all = append(all, found{

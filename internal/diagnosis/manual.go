@@ -52,6 +52,7 @@ var manualSections = map[string]string{
 	"calls-deleted-key-unverified": manualLostKeys + "#recover-a-deleted-key",
 	"calls-missing-key":            manualLostKeys + "#recover-keys-that-a-restore-left-behind",
 	"calls-missing-material":       manualLostKeys + "#recover-keys-that-a-restore-left-behind",
+	accessNotRestoredID:            ManualAccessAfterRestore,
 
 	"disconnected":   ManualNotConnected,
 	"reconnect":      ManualNotConnected,

@@ -65,7 +65,9 @@ func missingKeys(c *chain) (all []found) {
 		}
 
 		purpose := "Bring the key back, unless it was deleted on purpose " + when + ". " + outlookAfterRestore
-		steps := []Step{returnStep(purpose, name, k.Files.Value, ""), enableStep(k.ARN)}
+		enable := enableStep(k.ARN)
+		enable.Purpose += " If it belongs to another account, use the command that the previous step prints."
+		steps := []Step{returnStep(purpose, name, k.Files.Value, ""), enable}
 
 		all = append(all, found{
 			sentence: fmt.Sprintf("Clients need KMS key %s, which encrypted their data here, "+

@@ -29,6 +29,8 @@ type Report struct {
 	ClusterSummaries []Check `json:"clusterSummaries,omitempty"`
 	// LockedKeys are the keys that nobody can manage, except those with a finding. They do not affect Status.
 	LockedKeys []LockedKeyAdvice `json:"lockedKeys,omitempty"`
+	// AfterRestore is nil unless clients may have lost their access in a restore. It does not affect Status.
+	AfterRestore *RestoreAdvice `json:"afterRestore,omitempty"`
 	// Overloaded is set if a server was overloaded. The diagnosis then has shorter time limits.
 	Overloaded bool `json:"overloaded,omitempty"`
 	// OtherScopes are in use, but were not examined. Only the doctor fills them in. They do not affect Status.

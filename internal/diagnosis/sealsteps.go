@@ -52,6 +52,9 @@ func (r *Report) CompleteSealCommands(ownerFlags []string, complete func(command
 	for n := range r.LockedKeys {
 		r.LockedKeys[n].Repair = inSteps(r.LockedKeys[n].Repair)
 	}
+	if r.AfterRestore != nil {
+		r.AfterRestore.Repair = inSteps(r.AfterRestore.Repair)
+	}
 	if r.Clients != nil {
 		r.Clients.Repair = inSteps(r.Clients.Repair)
 		inFindings(r.Clients.Findings)

@@ -10,6 +10,7 @@ import (
 
 	"keyward/internal/base/fault"
 	"keyward/internal/base/rootkey"
+	"keyward/internal/diagnosis"
 	"keyward/internal/operator"
 )
 
@@ -69,6 +70,15 @@ func (i *Installation) LastRestore(ctx context.Context) (LastRestore, error) {
 		return LastRestore{Mark: mark}, nil
 	}
 	return LastRestore{Mark: mark, Made: stored.Made, At: cmp.Or(stored.At, stored.Made)}, nil
+}
+
+// DescribeRestore implements operator.TrailService.LastRestore.
+func (i *Installation) DescribeRestore(ctx context.Context) (*diagnosis.Restore, error) {
+	last, err := i.LastRestore(ctx)
+	if err != nil || last.Made.IsZero() {
+		return nil, err
+	}
+	return &diagnosis.Restore{Time: last.At, BackupTime: last.Made}, nil
 }
 
 // sealedReturn is the content of operator.ReturnKeysInput.Request.

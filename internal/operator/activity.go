@@ -7,6 +7,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"keyward/internal/api/operation"
+	"keyward/internal/base/fault"
+	"keyward/internal/diagnosis"
 	"keyward/internal/services/cloudtrail"
 )
 
@@ -24,6 +26,8 @@ type GetActivityOutput struct {
 	Failures *Failures          // the latest of the last 24 hours; nil if no call failed
 	// UncountedTime is set while the events of an earlier release are being counted. Minutes and Failures may lack calls up to it.
 	UncountedTime *time.Time
+
+	LastRestore *diagnosis.Restore // nil if none is known
 }
 
 // MinuteOfActivity counts the cryptographic calls in the trail of the account and Region, including those whose key was not found.
@@ -66,6 +70,9 @@ func (s *TrailService) getActivity(ctx context.Context, c *operation.Call, _ *Ge
 		out.Days = append(out.Days, DayOfActivity{aws.String(first.AddDate(0, 0, n).Format(time.DateOnly)), &t.Keys, &t.Succeeded, &t.Refused})
 	}
 	if err := s.addMinutes(ctx, c, out); err != nil {
+		return nil, err
+	}
+	if out.LastRestore, err = s.LastRestore(ctx); fault.UnlessNoProof(err) != nil {
 		return nil, err
 	}
 	return out, nil

@@ -120,6 +120,8 @@ type TrailService struct {
 	*Common
 	Trail      Trail
 	SelfChecks SelfChecks
+	// LastRestore returns nil unless the installation was restored from a backup with a known date.
+	LastRestore func(context.Context) (*diagnosis.Restore, error)
 	// Serving reports false when the process stops or the installation is closed. Calls that wait for news then return.
 	Serving func() bool
 }

@@ -95,8 +95,9 @@ type ReturnedKey struct {
 	// Later is set for an added key.
 	Later LaterChanges
 
-	Skipped string // see life.Merged
-	Locked  bool   // the Problem is that nobody could enable it
+	Skipped   string // see life.Merged
+	Locked    bool   // the Problem is that nobody could enable it
+	NoAccount bool   // the Problem is that its account does not exist
 	// Incomplete means that the Problem is missing key material, which another backup may have.
 	Incomplete bool
 	// Problem is why the key cannot return, or why its key material does not work.
@@ -114,7 +115,10 @@ func (k *ReturnedKey) Changes() bool {
 	return k.Added || len(k.Gains) > 0 || k.Grants > 0 || k.AwaitsGrants || k.NeedsHsmLogin
 }
 
-const errLocked life.Obstacle = "nobody could enable it or replace its policy"
+const (
+	errLocked    life.Obstacle = "nobody could enable it or replace its policy"
+	errNoAccount life.Obstacle = "its account does not exist; create it with keyward admin create-account"
+)
 
 // keyReturn is a call of ReturnKeys.
 type keyReturn struct {
@@ -215,8 +219,7 @@ func (r *keyReturn) findObstacle(ctx context.Context, saved *SavedKey) (life.Obs
 
 	_, exists, err := r.Identity.UniqueID(ctx, arn.Root(k.Scope.Account))
 	if err != nil || !exists {
-		const problem = "its account does not exist; to create it: keyward admin create-account --account "
-		return life.Obstacle(problem + k.Scope.Account), err
+		return errNoAccount, err
 	}
 	if obstacle := r.cluster.obstacle(k); obstacle != "" {
 		return obstacle, nil
@@ -255,7 +258,7 @@ func asProblem(err error) (ReturnedKey, error) {
 
 	switch {
 	case isObstacle:
-		return ReturnedKey{Problem: string(obstacle), Locked: obstacle == errLocked}, nil
+		return ReturnedKey{Problem: string(obstacle), Locked: obstacle == errLocked, NoAccount: obstacle == errNoAccount}, nil
 	case errors.Is(err, keys.ErrDiscardPending):
 		return ReturnedKey{Problem: string(errDiscarding)}, nil
 	case errors.Is(err, fault.ErrDamaged):

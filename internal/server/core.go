@@ -341,7 +341,10 @@ func (i *core) operator(people *sts.SignIn) operation.Service {
 			FirstRegion: i.data.Home.Region, Identity: i.identity, SignIn: people, Refusals: i.refusals, Secrets: secrets,
 			OpenSealProof: i.data.OpenSealProof,
 		},
-		Trail: operator.TrailService{Trail: i.trail, SelfChecks: i.selfCheck, Serving: func() bool { return !i.stopping.Load() && !i.calls.IsClosed() }},
+		Trail: operator.TrailService{
+			Trail: i.trail, SelfChecks: i.selfCheck, LastRestore: i.data.DescribeRestore,
+			Serving: func() bool { return !i.stopping.Load() && !i.calls.IsClosed() },
+		},
 		Installation: operator.InstallationService{
 			Identity: i.identity, Clusters: i.clusters, Trail: i.trail, Horizon: i.horizon,
 			Backups: backups, Closing: closing{i}, RootKey: i.rootKey, Replacer: i.replacer,

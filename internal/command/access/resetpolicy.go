@@ -6,6 +6,8 @@ import (
 	"io"
 	"os"
 
+	"github.com/alecthomas/kong"
+
 	"keyward/internal/base/usertext"
 	"keyward/internal/command/cli"
 	"keyward/internal/command/target"
@@ -39,12 +41,12 @@ func (*resetPolicyCommand) Help() string {
 }
 
 // Run shows the change, makes it, and prints the next step.
-func (c *resetPolicyCommand) Run(ctx context.Context, env target.Env) error {
+func (c *resetPolicyCommand) Run(ctx context.Context, parsed *kong.Context, env target.Env) error {
 	replacement, err := c.readPolicy()
 	if err != nil {
 		return err
 	}
-	send, err := c.connect(ctx, env)
+	send, err := c.connect(ctx, env, target.TypedRootKeyFlags(parsed))
 	if err != nil {
 		return err
 	}
@@ -105,7 +107,7 @@ func (c *resetPolicyCommand) readPolicy() (*string, error) {
 
 // connect unlocks the root key, and returns a function that sends a request.
 func (c *resetPolicyCommand) connect(
-	ctx context.Context, env target.Env,
+	ctx context.Context, env target.Env, flags []string,
 ) (func(operator.PolicyReset) (*policyReset, error), error) {
 	config, err := c.Selected(env)
 	if err != nil {
@@ -128,7 +130,12 @@ func (c *resetPolicyCommand) connect(
 
 		in := operator.ResetKeyPolicyInput{Request: sealed}
 		out := &policyReset{replaces: request.Policy != nil}
-		return out, conn.Perform(ctx, resetting, "ResetKeyPolicy", &in, &out.ResetKeyPolicyOutput)
+		if err := conn.Perform(ctx, resetting, "ResetKeyPolicy", &in, &out.ResetKeyPolicyOutput); err != nil {
+			return nil, err
+		}
+
+		out.sessions = conn.Sessions(ctx, flags)
+		return out, nil
 	}, nil
 }
 

@@ -13,6 +13,7 @@ import (
 	"keyward/internal/base/arn"
 	"keyward/internal/base/terminal"
 	"keyward/internal/command/cli"
+	"keyward/internal/command/target"
 	"keyward/internal/operator"
 )
 
@@ -20,6 +21,7 @@ import (
 type policyReset struct {
 	operator.ResetKeyPolicyOutput
 	replaces bool // the operator has supplied the new policy
+	sessions target.Sessions
 }
 
 func (r *policyReset) scope() arn.Scope {
@@ -35,6 +37,9 @@ func (r *policyReset) record(changed bool) cli.Object {
 		"newPolicy": r.NewPolicy, "newAdministrators": r.NewAdministrators,
 	}
 
+	if session := r.sessions.Command(r.scope()); session != "" {
+		result["sessionCommand"] = session
+	}
 	if r.Next != nil {
 		result["nextCommand"] = r.nextCommand()
 		result["recreatedPrincipals"] = r.Next.Recreated
@@ -105,7 +110,8 @@ func (r *policyReset) conclusion() string {
 	fmt.Fprintf(&text, "These administrators of account %s can now grant any access to the key:\n%s",
 		account, formatList(r.NewAdministrators))
 
-	if len(r.NewAdministrators) == 1 && r.NewAdministrators[0] == arn.Root(account) {
+	onlyRoot := len(r.NewAdministrators) == 1 && r.NewAdministrators[0] == arn.Root(account)
+	if onlyRoot && r.sessions.Command(r.scope()) == "" {
 		text.WriteString("To get an access key for the root user, run keyward admin recover " +
 			"with --account " + account + ".\n")
 	}
@@ -119,7 +125,7 @@ func (r *policyReset) nextStep() string {
 	if r.Next == nil {
 		return "PutKeyPolicy no longer accepts some of the existing statements. " +
 			"As one of these administrators, get the policy, correct it, and put it again:\n  " +
-			r.awsCommand("get-key-policy", "--output", "text", "--query", "Policy") + "\n"
+			r.inAccount(r.awsCommand("get-key-policy", "--policy-name", "default", "--output", "text", "--query", "Policy")) + "\n"
 	}
 
 	text := "The reset itself grants no access to data. "
@@ -134,32 +140,50 @@ func (r *policyReset) nextStep() string {
 		text += "It removes these deleted principals. To keep one, create it and repeat the reset first:\n" +
 			formatList(r.Next.Removed)
 	}
-	return text + "Review it, and run it as one of these administrators:\n\n  " + r.nextCommand() + "\n"
-}
-
-func (r *policyReset) nextCommand() string {
-	return r.awsCommand("put-key-policy", "--policy", r.Next.Document)
-}
-
-// awsCommand specifies --policy-name, because older versions of the AWS CLI require it.
-func (r *policyReset) awsCommand(operation string, flags ...string) string {
-	words := []string{
-		"aws", "kms", operation, "--region", r.scope().Region, "--key-id", r.KeyArn, "--policy-name", "default",
+	if r.Next.AllowsEnabling {
+		text += "It also lets the account enable the key.\n"
 	}
+
+	who := "as one of these administrators"
+	if r.sessions.Command(r.scope()) != "" {
+		who = "in this shell. It opens a session as the account's root user"
+	}
+	return text + "Review it, and run it " + who + ":\n\n  " + r.inAccount(r.nextCommand()) + "\n"
+}
+
+// nextCommand specifies --policy-name, because older versions of the AWS CLI require it.
+func (r *policyReset) nextCommand() string {
+	return r.awsCommand("put-key-policy", "--policy-name", "default", "--policy", r.Next.Document)
+}
+
+func (r *policyReset) awsCommand(operation string, flags ...string) string {
+	words := []string{"aws", "kms", operation, "--region", r.scope().Region, "--key-id", r.KeyArn}
 	return terminal.Command(append(words, flags...)...)
 }
 
+func (r *policyReset) inAccount(command string) string { return r.sessions.Wrap(r.scope(), command) }
+
 // stateWarning returns "" unless the key's state needs another step.
 func (r *policyReset) stateWarning() string {
+	var warning, operations string
+	command := r.awsCommand("enable-key")
+
 	switch {
 	case r.DeletionDate != nil:
-		return fmt.Sprintf("\nThe key will still be deleted on %s. To keep it, allow and call "+
-			"CancelKeyDeletion and EnableKey.\n", r.DeletionDate.UTC().Format(time.DateOnly))
+		warning = "The key will still be deleted on " + r.DeletionDate.UTC().Format(time.DateOnly) + ". To keep it"
+		operations = "CancelKeyDeletion and EnableKey"
+		command = r.awsCommand("cancel-key-deletion") + " && " + command
 	case r.KeyState == types.KeyStateDisabled:
-		return "\nThe key is still disabled. To use it, allow and call EnableKey.\n"
+		warning = "The key is still disabled. To use it"
+		operations = "EnableKey"
 	default:
 		return ""
 	}
+
+	if r.Next == nil || !r.Next.AllowsEnabling {
+		return "\n" + warning + ", allow and call " + operations + ".\n"
+	}
+	return "\n" + warning + ", run this afterwards:\n\n  " + r.inAccount(command) + "\n"
 }
 
 func formatList(names []string) (text string) {

@@ -1,7 +1,6 @@
 package backups
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/alecthomas/kong"
@@ -9,38 +8,27 @@ import (
 	"keyward/internal/backup"
 	"keyward/internal/base/terminal"
 	"keyward/internal/command/cli"
+	"keyward/internal/command/target"
 )
 
 // followUp builds the commands that an error or a report suggests, for the same installation. It
 // repeats only the flags that the operator has typed, because keyward finds the others again.
 type followUp struct {
 	installation []string // the flags that select the installation, its seal and its bucket
+	rootKey      []string // the same, without the bucket
+	data         []string // only --data
 	reading      []string // those with which restore-keys opens backups
 	file         string   // the value of --file
 }
 
 func newFollowUp(parsed *kong.Context) followUp {
-	// The command's own fields may name temporary copies of root's files.
-	typed := func(names ...string) (words []string) {
-		for _, name := range names {
-			switch flag := cli.FlagNamed(parsed.Flags(), name); {
-			case flag == nil || !cli.IsTyped(parsed, flag):
-			case flag.IsBool():
-				words = append(words, "--"+name)
-			case name == "database": // the URL may contain a password
-				words = append(words, "--database", "URL")
-			default:
-				words = append(words, "--"+name, fmt.Sprint(parsed.FlagValue(flag)))
-			}
-		}
-		return words
-	}
-
 	f := followUp{
-		installation: typed("data", "database", "database-from-env", "seal-key", "seal-passphrase-file", "seal", "s3-config"),
-		reading:      typed("passphrase-file"),
+		rootKey: target.TypedRootKeyFlags(parsed),
+		data:    cli.TypedFlags(parsed, "data"),
+		reading: cli.TypedFlags(parsed, "passphrase-file"),
 	}
-	if file := typed("file"); file != nil {
+	f.installation = slices.Concat(f.rootKey, cli.TypedFlags(parsed, "s3-config"))
+	if file := cli.TypedFlags(parsed, "file"); file != nil {
 		f.file = file[1]
 	}
 	return f

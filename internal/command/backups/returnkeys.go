@@ -37,7 +37,7 @@ func (c *RestoreKeys) returnMissing(ctx context.Context, env target.Env) error {
 		return c.requireKeys(job.NeedsKeys)
 	}
 
-	report := returnReport{out: env.Stdout, command: c, job: job}
+	report := returnReport{out: env.Stdout, command: c, job: job, target: env.Target}
 	if report.place, err = c.choosePlace(env, job); err != nil {
 		return err
 	}
@@ -74,7 +74,8 @@ func (c *RestoreKeys) returnMissing(ctx context.Context, env target.Env) error {
 			return err
 		}
 	}
-	return report.conclude()
+	report.sessions = i.Sessions(ctx, c.next.rootKey)
+	return report.conclude(ctx)
 }
 
 // choosePlace returns the file or directory with the backups.

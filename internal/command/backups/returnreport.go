@@ -11,6 +11,7 @@ import (
 
 	"keyward/internal/backup"
 	"keyward/internal/base/terminal"
+	"keyward/internal/command/target"
 	"keyward/internal/services/kms/keys"
 )
 
@@ -19,6 +20,9 @@ type returnReport struct {
 	out     io.Writer
 	command *RestoreKeys
 	job     *backup.KeyReturn
+
+	target   target.Target
+	sessions target.Sessions
 
 	place    string // the file that was read, or the directory that was searched
 	searched bool

@@ -1,6 +1,7 @@
 package backups
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -24,7 +25,7 @@ const unsearchedHint = "the backups that were not searched may have it; " +
 	"if they have a passphrase, repeat the command with --passphrase-file FILE"
 
 // conclude prints what stays in the backup, and the next steps. It fails unless all keys work.
-func (r *returnReport) conclude() error {
+func (r *returnReport) conclude(ctx context.Context) error {
 	var changed, failed int
 	older := slices.Clone(r.job.Older)
 
@@ -50,11 +51,13 @@ func (r *returnReport) conclude() error {
 	}
 
 	r.printTotal(changed, failed)
+	r.printMissingAccounts()
 	r.printRemedies()
 	if !r.command.DryRun {
 		r.printRevocations()
 		r.printDisabled()
 	}
+	r.printLostAccess(ctx)
 	return r.failure(failed)
 }
 
@@ -149,7 +152,7 @@ func (r *returnReport) printRevocations() {
 			r.say(0, "WARNING: grants that were revoked after the backup have returned. To revoke them again:")
 		}
 		for _, id := range revoked {
-			r.say(1, "%s", kmsCommand("revoke-grant", c.Key, "--grant-id", id))
+			r.say(1, "%s", r.kmsCommand("revoke-grant", c.Key, "--grant-id", id))
 		}
 	}
 }
@@ -211,7 +214,7 @@ func (r *returnReport) printDisabled() {
 
 		for _, k := range group {
 			if formerUse(use) == inUse || len(r.job.Names) > 0 {
-				r.say(1, "%s", kmsCommand("enable-key", k))
+				r.say(1, "%s", r.kmsCommand("enable-key", k))
 			} else {
 				r.say(1, "%s", k.ARN())
 			}
@@ -219,8 +222,9 @@ func (r *returnReport) printDisabled() {
 	}
 }
 
-func kmsCommand(name string, k *keys.Key, flags ...string) string {
-	return terminal.Command(append([]string{"aws", "kms", name, "--region", k.Scope.Region, "--key-id", k.ARN()}, flags...)...)
+func (r *returnReport) kmsCommand(name string, k *keys.Key, flags ...string) string {
+	words := append([]string{"aws", "kms", name, "--region", k.Scope.Region, "--key-id", k.ARN()}, flags...)
+	return r.sessions.Wrap(k.Scope, terminal.Command(words...))
 }
 
 func (r *returnReport) failure(failed int) error {

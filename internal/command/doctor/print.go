@@ -316,7 +316,11 @@ func (p *printer) reached(facts []diagnosis.Evidence) {
 
 func (p *printer) steps(title string, steps []diagnosis.Step) {
 	fixable := slices.ContainsFunc(steps, func(s diagnosis.Step) bool { return s.Fixable })
-	if fixable && p.fix != "" {
+	if fixable && p.shell.Fix != "" {
+		p.shellSetup()
+		p.printf("\nFix   For a guided repair instead of the steps below, run in that shell:\n")
+		p.command("      ", p.shell.Fix)
+	} else if fixable && p.fix != "" {
 		p.printf("\nFix   For a guided repair instead of the steps below, run:\n")
 		p.command("      ", p.fix)
 	} else if fixable {
@@ -324,8 +328,9 @@ func (p *printer) steps(title string, steps []diagnosis.Step) {
 		p.hanging("      ", "Run keyward doctor --fix with the same options for a guided repair, "+
 			"or follow these steps:")
 	}
-	if p.shell.Command != "" && slices.ContainsFunc(steps, func(s diagnosis.Step) bool { return s.Command != "" && !s.NeedsSeal }) {
-		p.printf("\nShell For the steps below, %s\n      %s\n", p.shell.instruction(), terminal.Visible(p.shell.Command))
+	needsShell := slices.ContainsFunc(steps, func(s diagnosis.Step) bool { return s.Command != "" && !s.NeedsSeal })
+	if needsShell && (!fixable || p.shell.Fix == "") {
+		p.shellSetup()
 	}
 	title = "\n" + title
 	last := strconv.Itoa(len(steps))
@@ -333,11 +338,17 @@ func (p *printer) steps(title string, steps []diagnosis.Step) {
 	for n, s := range steps {
 		p.printf("%s%*d. ", title, len(last), n+1)
 		title = "      "
-		if p.shell.ReplacesCredentials && s.NeedsSeal {
-			s.Cost += " Run this step in your original shell."
+		if p.shell.ReplacesCredentials && needsShell && s.NeedsSeal {
+			s.Cost = strings.TrimSpace(s.Cost + " Run this step in your original shell.")
 		}
 		p.hanging(indent, s.Purpose+" "+s.Cost)
 		p.stepCommands(indent, s)
+	}
+}
+
+func (p *printer) shellSetup() {
+	if p.shell.Command != "" {
+		p.printf("\nShell For the steps below, %s\n      %s\n", p.shell.instruction(), terminal.Visible(p.shell.Command))
 	}
 }
 

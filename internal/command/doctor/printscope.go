@@ -13,7 +13,8 @@ import (
 // ShellSetup is the command that must precede a repair outside of the shell's account and Region.
 type ShellSetup struct {
 	Command             string
-	ReplacesCredentials bool // steps that need a seal also need the operator's own credentials
+	ReplacesCredentials bool   // steps that need a seal also need the operator's own credentials
+	Fix                 string // the command for a guided repair, if that needs this shell too
 }
 
 func (s ShellSetup) instruction() string {

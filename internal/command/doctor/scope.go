@@ -14,6 +14,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
+	"github.com/aws/smithy-go"
 
 	"keyward/internal/api/operatorclient"
 	"keyward/internal/api/sigv4"
@@ -181,6 +182,10 @@ func (c *Command) enterAccount(ctx context.Context, env target.Env, account aws.
 	account.Credentials = target.AccountSession(account, c.Account, sealer)
 	if _, err := account.Credentials.Retrieve(ctx); err != nil {
 		err = fmt.Errorf("opening a session in account %s: %w", c.Account, errors.Unwrap(err))
+		if rejected, ok := errors.AsType[smithy.APIError](err); ok && rejected.ErrorCode() == "NotFoundException" {
+			return account, cli.Hinted(err, "check the ID with keyward admin list-accounts. "+
+				"If the account is newer than a restored backup, see "+diagnosis.ManualAccessAfterRestore)
+		}
 		return account, c.explain(err, account)
 	}
 	return account, nil
@@ -192,12 +197,14 @@ func (c *Command) prepareShell(region string) ShellSetup {
 		return ShellSetup{Command: terminal.Command("export", "AWS_REGION="+region, "AWS_DEFAULT_REGION="+region)}
 	}
 
-	command := terminal.Command("keyward", "admin", "open-session", "--account", c.Account, "--region", region)
-	command = c.host.SealCommand(command, c.ownerFlags)
+	scope := arn.Scope{Account: c.Account, Region: region}
+	shell := ShellSetup{Command: target.SessionCommand(c.host, scope, c.ownerFlags), ReplacesCredentials: true}
 
-	// The output is for the shell, so a pod must not allocate a terminal.
-	command = strings.Replace(command, "kubectl exec -it ", "kubectl exec ", 1)
-	return ShellSetup{Command: `eval "$(` + command + `)"`, ReplacesCredentials: true}
+	// The doctor has no flags for the seal, so --fix needs the session wherever open-session needs them.
+	if shell.Command != target.SessionCommand(c.host, scope, nil) {
+		shell.Fix = doctorCommand("", c.Account, region, "--fix")
+	}
+	return shell
 }
 
 func (c *Command) listScopes(ctx context.Context, in operator.ListScopesInput) (out operator.ListScopesOutput, _ error) {

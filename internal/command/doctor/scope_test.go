@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 
@@ -102,5 +103,41 @@ func TestSurveyHasOneVerdict(t *testing.T) {
 		if survey.Status != c.want || !strings.HasPrefix(out.String(), symbols[c.want].sign) || teamLooksWell {
 			t.Errorf("got %s, want %s:\n%s", survey.Status, c.want, &out)
 		}
+	}
+}
+
+func TestSurveyBeginsWithProblems(t *testing.T) {
+	scope := func(account string) diagnosis.Report {
+		return diagnosis.Report{Account: account, Region: team.Region, Status: diagnosis.StateWell}
+	}
+
+	denied := scope("500000000001")
+	denied.Clients = &diagnosis.Clients{Failures: []diagnosis.FailedCalls{{State: diagnosis.StateRefused, Text: "routine-denial"}}}
+	deleting := scope("500000000002")
+	deleting.Installation = []diagnosis.Check{{
+		Name: diagnosis.CheckEnding, State: diagnosis.StateWell, Label: diagnosis.LabelRemark,
+		Ending: &diagnosis.Ending{What: "doomed-key", Account: "500000000002"},
+	}}
+	warned := scope("500000000003")
+	warned.AfterRestore = &diagnosis.RestoreAdvice{Text: "unused-key"}
+	broken := scope("500000000004")
+	broken.Status = diagnosis.StateBroken
+	broken.Clients = &diagnosis.Clients{Findings: []diagnosis.Finding{{
+		Link: diagnosis.LinkKeys, Severity: diagnosis.SeverityBroken, Sentence: "disabled-key",
+	}}}
+
+	survey := diagnosis.Survey{Scopes: []diagnosis.Report{denied, deleting, warned, broken}}
+	survey.Installation = []diagnosis.Check{{Name: diagnosis.CheckDisk, State: diagnosis.StateAtRisk, Text: "full-disk"}}
+	survey.Status = survey.OverallStatus()
+
+	var out strings.Builder
+	command := &Command{host: target.InShell(cli.Env{}).Target}
+	listed := operator.ListScopesOutput{Account: home.Account, AllAccounts: true}
+	must.Do(t, command.printSurvey(&out, survey, listed, PrintOptions{}))
+
+	order := regexp.MustCompile(`(?s)disabled-key.*full-disk.*unused-key.*` +
+		`\n✓ Account 500000000001[^\n]*\n✓ Account 500000000002.*doomed-key`)
+	if !order.MatchString(out.String()) || strings.Contains(out.String(), "routine-denial") {
+		t.Errorf("got:\n%s", &out)
 	}
 }

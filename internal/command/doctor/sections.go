@@ -72,6 +72,14 @@ func (p *printer) sections(r diagnosis.Report) []section {
 		p.checkSection("clusters", slices.Concat(r.Clusters, r.ClusterSummaries)))
 	all = append(all, p.expirationSections(expirations)...)
 	all = append(all, p.lockedKeySections(r.LockedKeys)...)
+	if advice := r.AfterRestore; advice != nil {
+		all = append(all, section{state: stateWarning, print: func() {
+			p.paragraph()
+			p.heading("restore", stateWarning, advice.Text)
+			p.see([]string{advice.Manual})
+			p.steps("Do    ", advice.Repair)
+		}})
+	}
 	for _, text := range r.Warnings {
 		all = append(all, section{state: stateWarning, print: func() { p.warning(text) }})
 	}

@@ -46,6 +46,8 @@ type search struct {
 	counted      bool      // the endpoint counts calls, so the doctor finds failures in other Regions with ListScopes
 	historySince time.Time // see diagnosis.Facts.HistorySince
 
+	restore *diagnosis.Restore // see diagnosis.Facts.Restore
+
 	traced map[string]diagnosis.Fact[tracedKey] // by record.keyIDHash
 }
 
@@ -68,6 +70,7 @@ func (g *gatherer) readCalls(ctx context.Context, f *diagnosis.Facts, store stri
 	}
 
 	f.HistorySince = s.historySince
+	f.Restore = s.restore
 
 	var failed diagnosis.Fact[[]record]
 	if s.wholeRegion() {
@@ -97,8 +100,12 @@ func (g *gatherer) readCalls(ctx context.Context, f *diagnosis.Facts, store stri
 	f.Failing = s.examine(ctx, f.Stores, key)
 	if counts.Known() && s.wholeRegion() {
 		failed.Value = slices.DeleteFunc(failed.Value, func(r record) bool { return f.CallsDeletedKey(r.exact()) })
-		f.Cutoffs = append(s.readCutoffs(ctx, f.Scope, failed), s.readRoleCutoffs(ctx)...)
-		s.noteDeletedAccessKeys(ctx)
+		f.Cutoffs = s.readCutoffs(ctx, f.Scope, failed)
+		s.readDeniedRoles(ctx, f)
+
+		newest := s.newestChanges(ctx)
+		s.noteDeletedAccessKeys(newest)
+		f.UnusedReturns = s.readUnusedReturns(ctx, newest)
 	} else if s.wholeRegion() {
 		s.skipped.add(diagnosis.LinkCalls, "inactive access keys, changed aliases and changed roles", "call counts are unavailable")
 	}
@@ -127,7 +134,7 @@ func (s *search) suspect(key string, counts []diagnosis.Count) {
 	})
 	concerned := s.key == key && key != "" || s.key == "" && (s.store == "" || inStore)
 	if concerned && !slices.ContainsFunc(s.suspects, func(k diagnosis.FailingKey) bool { return k.ARN == key }) {
-		s.suspects = append(s.suspects, diagnosis.FailingKey{ARN: key, Counts: counts})
+		s.suspects = append(s.suspects, diagnosis.FailingKey{ARN: key, Counts: counts, Restored: s.restore != nil})
 	}
 }
 
@@ -154,11 +161,15 @@ func (s *search) readCounts(ctx context.Context) error {
 		UncountedTime *time.Time
 		CountedSince  time.Time
 		Time          time.Time
+		LastRestore   *diagnosis.Restore
 	}
 	if err := operatorclient.New(s.AWS).Call(ctx, "GetActivity", &struct{}{}, &activity); err != nil || len(activity.Days) < 2 {
 		return errors.Join(err, errors.ErrUnsupported)
 	}
 	s.counted = true
+	if r := activity.LastRestore; r != nil && s.now.Sub(r.Time) < diagnosis.RestoreWindow {
+		s.restore = r
+	}
 	if activity.Time.Sub(activity.CountedSince) < wholeHistory {
 		s.historySince = activity.CountedSince
 	}
@@ -205,20 +216,23 @@ func (s *search) countBatch(ctx context.Context, keys []string) []diagnosis.Fact
 	all := make([]diagnosis.Fact[[]diagnosis.Count], len(keys))
 	var reads sync.WaitGroup
 	for n, key := range keys {
-		reads.Go(func() {
-			all[n] = read(ctx, "keyward:GetKeyUse", func(ctx context.Context) ([]diagnosis.Count, error) {
-				in := struct {
-					KeyId string
-					Since time.Time
-				}{key, s.now.Add(-24 * time.Hour)}
-				var out struct{ Uses []diagnosis.Count }
-				err := operatorclient.New(s.AWS).Call(ctx, "GetKeyUse", &in, &out)
-				return out.Uses, err
-			})
-		})
+		reads.Go(func() { all[n] = s.countSince(ctx, key, s.now.Add(-24*time.Hour)) })
 	}
 	reads.Wait()
 	return all
+}
+
+// countSince returns the counts of a key, beginning with the whole day of a time.
+func (s *search) countSince(ctx context.Context, key string, since time.Time) diagnosis.Fact[[]diagnosis.Count] {
+	return read(ctx, "keyward:GetKeyUse", func(ctx context.Context) ([]diagnosis.Count, error) {
+		in := struct {
+			KeyId string
+			Since time.Time
+		}{key, since}
+		var out struct{ Uses []diagnosis.Count }
+		err := operatorclient.New(s.AWS).Call(ctx, "GetKeyUse", &in, &out)
+		return out.Uses, err
+	})
 }
 
 // candidates returns the ARNs of the keys whose counts are read, the most recently used first, and whether these are all keys.

@@ -61,6 +61,15 @@ func (g *gatherer) history(ctx context.Context, resources []string, pages int) (
 	return all, true
 }
 
+// newestChanges returns one page of the Region's changes, or nil if it cannot be read.
+func (g *gatherer) newestChanges(ctx context.Context) []record {
+	ctx, cancel := context.WithTimeout(ctx, readTime)
+	defer cancel()
+
+	changes, _ := g.history(ctx, nil, 1)
+	return changes
+}
+
 // lookUpChanges is history for AWS, with a lookup for each name. If a name has more events than a page holds, it leaves out all that are older
 // than the page, because a missing event may have undone them.
 func (g *gatherer) lookUpChanges(ctx context.Context, resources, names []string) (all []record, err error) {

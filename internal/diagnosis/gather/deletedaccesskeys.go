@@ -1,7 +1,6 @@
 package gather
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"time"
@@ -11,11 +10,7 @@ import (
 
 // noteDeletedAccessKeys lists the access keys that were deleted in the last hour. Requests signed with
 // them cannot be authenticated and leave no event, so it is unknown whether a client is affected.
-func (g *gatherer) noteDeletedAccessKeys(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, readTime)
-	defer cancel()
-
-	changes, _ := g.history(ctx, nil, 1)
+func (g *gatherer) noteDeletedAccessKeys(changes []record) {
 	for _, r := range changes {
 		if r.Name != "DeleteAccessKey" || r.ErrorCode != "" || g.now.Sub(r.Time) > time.Hour {
 			continue

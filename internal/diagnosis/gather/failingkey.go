@@ -72,11 +72,25 @@ func (s *search) examine(ctx context.Context, stores []diagnosis.Store, about *d
 		if lacksMaterial || k.Metadata.KeyState == kmstypes.KeyStatePendingImport {
 			k.Files = s.readBackupFiles(ctx, k.ARN)
 		}
+		s.readRecovery(ctx, k)
 		s.readRights(ctx, k)
 		k.Lock = s.readLock(ctx, k.ARN)
-		k.AwaitsPolicy = s.awaitsPolicy(ctx, k)
 	}
 	return s.suspects
+}
+
+// readRecovery reads whether a key that denies a client, or the doctor, is being recovered.
+func (s *search) readRecovery(ctx context.Context, k *diagnosis.FailingKey) {
+	denies := slices.ContainsFunc(k.Uses, func(e diagnosis.Event) bool { return e.Denied() })
+	if s.AWS.BaseEndpoint == nil || !denies && k.Metadata.KeyState != "" {
+		return
+	}
+
+	changes := s.readKeyChanges(ctx, k.ARN, slices.Concat(policyChanges, diagnosis.ReturnChanges)).Value
+	k.AwaitsPolicy = awaitsPolicy(changes)
+	if denies {
+		k.Return = s.readReturn(ctx, k.ARN, changes)
+	}
 }
 
 // suspicion ranks keys, so that strangers and occasional mistakes cannot crowd out an outage. It is the largest share of failures among the
@@ -198,9 +212,11 @@ func lastSuccess(k *diagnosis.FailingKey, like diagnosis.Event) *diagnosis.Event
 var permissionChanges = append([]string{"PutKeyPolicy", "ResetKeyPolicy", "CreateGrant", "RevokeGrant", "RetireGrant", "UpdateAlias", "DeleteAlias"}, iamChanges...)
 
 // readRights examines the permissions of the callers who have used the key, and have been refused since.
+// After a restore, any caller may have used it.
 func (s *search) readRights(ctx context.Context, k *diagnosis.FailingKey) {
 	for _, e := range k.Uses {
-		if !e.Denied() || !e.FailedLately(s.now) || len(k.Rights) == refusedCallers || !k.Worked(e.Principal, e.Name) ||
+		mayHaveWorked := e.Denied() && (k.Restored || k.Return != nil || k.Worked(e.Principal, e.Name))
+		if !mayHaveWorked || !e.FailedLately(s.now) || len(k.Rights) == refusedCallers ||
 			slices.ContainsFunc(k.Rights, func(r diagnosis.Rights) bool { return r.Principal == e.Principal && r.Operation == e.Name }) {
 			continue
 		}

@@ -52,15 +52,14 @@ func (g *gatherer) readLock(ctx context.Context, name string) *diagnosis.LockedK
 	return &found[at]
 }
 
-// awaitsPolicy returns the value for FailingKey.AwaitsPolicy. A reset with --policy has no second step.
-func (g *gatherer) awaitsPolicy(ctx context.Context, k *diagnosis.FailingKey) bool {
-	if g.AWS.BaseEndpoint == nil || !slices.ContainsFunc(k.Uses, func(e diagnosis.Event) bool { return e.Denied() }) {
-		return false
-	}
+// policyChanges are the names of the events that awaitsPolicy needs.
+var policyChanges = []string{"ResetKeyPolicy", "PutKeyPolicy"}
 
-	changes := g.readKeyChanges(ctx, k.ARN, []string{"ResetKeyPolicy", "PutKeyPolicy"}).Value
-	return len(changes) > 0 && changes[0].Name == "ResetKeyPolicy" &&
-		strings.Contains(changes[0].Request, access.RecoveryStatement("").Sid)
+// awaitsPolicy returns the value for FailingKey.AwaitsPolicy. A reset with --policy has no second step.
+func awaitsPolicy(changes []diagnosis.Event) bool {
+	at := slices.IndexFunc(changes, func(e diagnosis.Event) bool { return slices.Contains(policyChanges, e.Name) })
+	return at >= 0 && changes[at].Name == "ResetKeyPolicy" &&
+		strings.Contains(changes[at].Request, access.RecoveryStatement("").Sid)
 }
 
 // readLockedSubject handles the error of describing the key that a diagnosis is about. It reports

@@ -16,8 +16,9 @@ import (
 	"keyward/internal/diagnosis"
 )
 
-// readRoleCutoffs finds callers that assumed a role before it was changed, and are denied now.
-func (s *search) readRoleCutoffs(ctx context.Context) (all []diagnosis.Cutoff) {
+// readDeniedRoles adds a Cutoff for each caller that assumed a role before it was changed, and is
+// denied now. After a restore, the other denied callers become Facts.DeniedRoles.
+func (s *search) readDeniedRoles(ctx context.Context, f *diagnosis.Facts) {
 	const check = "callers that can no longer assume a role"
 
 	ctx, cancel := context.WithTimeout(ctx, readTime)
@@ -46,10 +47,11 @@ func (s *search) readRoleCutoffs(ctx context.Context) (all []diagnosis.Cutoff) {
 		if changes.Missing != nil {
 			s.skipped.add(diagnosis.LinkCalls, check, changes.Missing.Why)
 		} else if len(changes.Value) > 0 {
-			all = append(all, diagnosis.Cutoff{Role: roleOf(calls[0]), Calls: calls, Changes: changes})
+			f.Cutoffs = append(f.Cutoffs, diagnosis.Cutoff{Role: roleOf(calls[0]), Calls: calls, Changes: changes})
+		} else if s.restore != nil && s.isStillDenied(ctx, calls[0]) {
+			f.DeniedRoles = append(f.DeniedRoles, diagnosis.Denial{Principal: calls[0].Principal, Resource: roleOf(calls[0])})
 		}
 	}
-	return all
 }
 
 // roleOf returns the ARN of the role that a call to STS requested, or "".

@@ -75,14 +75,7 @@ func (db *DB) Resources(ctx context.Context) (all []Resource, err error) {
 	if schema >= db.dialect.Registrations {
 		kinds = append(kinds, registrationKind)
 	}
-	for _, kind := range kinds {
-		found, err := queryAll(ctx, db.read, kind.scan, kind.query)
-		if err != nil {
-			return nil, fmt.Errorf("listing each %s: %w", kind.name, err)
-		}
-		all = append(all, found...)
-	}
-	return all, nil
+	return db.resourcesOf(ctx, kinds)
 }
 
 func (k resourceKind) scan(row scanner) (Resource, error) {

@@ -7,6 +7,8 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+
 	"keyward/internal/api/operation"
 	"keyward/internal/api/policy"
 	"keyward/internal/base/arn"
@@ -38,19 +40,10 @@ func (s *Service) AddRecoveryStatement(k *keys.Key) error {
 		return UnusablePolicy("the stored policy is invalid")
 	}
 
-	added := RecoveryStatement(k.Scope.Account)
-	for _, statement := range document.Statements {
-		if statement.Sid == added.Sid {
-			added.Sid = "" // Sids should be unique
-		}
-
-		statement.Sid = added.Sid
-		if reflect.DeepEqual(statement, added) {
-			return nil
-		}
+	if !appendOnce(document, RecoveryStatement(k.Scope.Account)) {
+		return nil
 	}
 
-	document.Statements = append(document.Statements, added)
 	text := string(document.JSON())
 	if policy.Size(text) > s.PolicyBytes {
 		const tooLong = "with one more statement, the policy would exceed the limit of %d characters"
@@ -59,6 +52,23 @@ func (s *Service) AddRecoveryStatement(k *keys.Key) error {
 
 	k.Policy = text
 	return nil
+}
+
+// appendOnce reports whether the document lacked the statement.
+func appendOnce(document *policy.Document, added policy.Statement) bool {
+	for _, statement := range document.Statements {
+		if statement.Sid == added.Sid {
+			added.Sid = "" // Sids should be unique
+		}
+
+		statement.Sid = added.Sid
+		if reflect.DeepEqual(statement, added) {
+			return false
+		}
+	}
+
+	document.Statements = append(document.Statements, added)
+	return true
 }
 
 // ReplacePolicy sets the policy of k after the checks of PutKeyPolicy. It omits the lockout check,
@@ -90,6 +100,8 @@ type ReboundPolicy struct {
 	Recreated []string
 	// Removed were deleted, and have no successor.
 	Removed []string
+	// AllowsEnabling is set if Document lets the account enable the key, which is out of use.
+	AllowsEnabling bool
 }
 
 // Rebind returns the ReboundPolicy of a key, whose stored policy must be valid.
@@ -115,7 +127,23 @@ func (s *Service) Rebind(ctx context.Context, k *keys.Key) (rebound ReboundPolic
 
 	renamePrincipals(document, successors)
 	rebound.Document = string(document.JSON())
+
+	if k.State == types.KeyStateDisabled || k.State == types.KeyStatePendingDeletion {
+		appendOnce(document, enablingStatement(k.Scope.Account))
+		if text := string(document.JSON()); policy.Size(text) <= s.PolicyBytes {
+			rebound.Document = text
+			rebound.AllowsEnabling = true
+		}
+	}
 	return rebound, nil
+}
+
+// enablingStatement gives no new power, because the RecoveryStatement lets the same principals add it.
+func enablingStatement(account string) policy.Statement {
+	statement := RecoveryStatement(account)
+	statement.Sid = "KeywardEnableKey"
+	statement.Actions = []string{"kms:CancelKeyDeletion", "kms:DescribeKey", "kms:EnableKey"}
+	return statement
 }
 
 // successor returns the current name of a policy's principal, or "" if there is none. id is empty
