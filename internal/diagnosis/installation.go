@@ -117,6 +117,8 @@ type Check struct {
 	Ending *Ending `json:"ending,omitempty"`
 	// Exposure is set in CheckExposure.
 	Exposure *ExposureSummary `json:"exposure,omitempty"`
+	// BusiestAccount is set in CheckOverload, if the caller may see that account.
+	BusiestAccount string `json:"busiestAccount,omitempty"`
 }
 
 // CodeNoTLS is the Check.Code of an endpoint that serves plain HTTP.

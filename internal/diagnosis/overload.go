@@ -19,14 +19,26 @@ func OverloadChecks(overloads []traffic.Overload) []Check {
 	var checks []Check
 	for _, overload := range overloads {
 		text := fmt.Sprintf("The server is overloaded. Of %d requests in the last %d seconds, "+
-			"%d were throttled and %d were delayed. %s",
-			overload.Calls, traffic.WindowSeconds, overload.Throttled, overload.Delayed, busiestCallers(overload))
+			"%d were throttled and %d were delayed. %s%s",
+			overload.Calls, traffic.WindowSeconds, overload.Throttled, overload.Delayed,
+			busiestAccount(overload.BusiestAccount), busiestCallers(overload))
 
 		check := atRisk(CheckOverload, text, repair)
 		check.Node = overload.Node
+		if overload.BusiestAccount != nil {
+			check.BusiestAccount = overload.BusiestAccount.Account
+		}
 		checks = append(checks, check)
 	}
 	return checks
+}
+
+func busiestAccount(a *traffic.Account) string {
+	if a == nil {
+		return ""
+	}
+	return fmt.Sprintf("The busiest account is %s (%s, %d throttled, %d delayed). ",
+		a.Account, count(int(a.Calls), "request"), a.Throttled, a.Delayed)
 }
 
 func busiestCallers(overload traffic.Overload) string {
@@ -43,7 +55,7 @@ func busiestCallers(overload traffic.Overload) string {
 	}
 
 	text := "Busiest callers: " + strings.Join(entries, ", ") + "."
-	if remaining > overload.Calls/2 {
+	if overload.BusiestAccount == nil && remaining > overload.Calls/2 {
 		text += " Most requests came from callers that are not listed here, which may be in other accounts."
 	}
 	return text

@@ -20,6 +20,7 @@ import (
 	kmstypes "github.com/aws/aws-sdk-go-v2/service/kms/types"
 
 	"keyward/internal/api/audit"
+	"keyward/internal/api/fair"
 	"keyward/internal/api/operation"
 	"keyward/internal/api/operatorclient"
 	"keyward/internal/api/xks"
@@ -32,7 +33,6 @@ import (
 	"keyward/internal/services/cloudtrail"
 	"keyward/internal/services/identity"
 	"keyward/internal/services/identity/iam"
-	"keyward/internal/services/identity/review"
 	"keyward/internal/services/identity/sts"
 	"keyward/internal/services/keystore"
 	"keyward/internal/services/kms"
@@ -112,7 +112,8 @@ type PeopleService struct {
 	Secrets     KnownSecrets
 	// OpenSealProof decrypts OpenAccountSessionInput.SealProof, and returns the account that it is for.
 	OpenSealProof func(ctx context.Context, sealed []byte) (account string, err error)
-	reviews       review.Queue
+	// reviews lets one review run at a time, because each can keep a processor busy for seconds.
+	reviews fair.Queue
 }
 
 // TrailService has the operations on events.

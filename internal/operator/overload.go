@@ -20,7 +20,7 @@ type GetOverloadOutput struct {
 	Overloads []traffic.Overload
 }
 
-// getOverload names principals of other accounts only to callers with the installation-wide permission.
+// getOverload names other accounts and their principals only to callers with the installation-wide permission.
 func (s *DoctorService) getOverload(
 	ctx context.Context, c *operation.Call, _ *GetOverloadInput,
 ) (*GetOverloadOutput, error) {
@@ -30,7 +30,7 @@ func (s *DoctorService) getOverload(
 	}
 
 	allAccounts := s.mayUse(c, operation.Resource{ARN: "*"})
-	hidden := func(caller traffic.Caller) bool { return !allAccounts && caller.Account != c.Caller.Account }
+	hidden := func(account string) bool { return !allAccounts && account != c.Caller.Account }
 
 	out := &GetOverloadOutput{Overloads: []traffic.Overload{}}
 	for _, process := range facts.Processes {
@@ -40,7 +40,12 @@ func (s *DoctorService) getOverload(
 
 		overload := *process.Overload
 		overload.Node = process.Node
-		overload.Callers = slices.DeleteFunc(slices.Clone(overload.Callers), hidden)
+		overload.Callers = slices.DeleteFunc(slices.Clone(overload.Callers), func(caller traffic.Caller) bool {
+			return hidden(caller.Account)
+		})
+		if busiest := overload.BusiestAccount; busiest != nil && hidden(busiest.Account) {
+			overload.BusiestAccount = nil
+		}
 		out.Overloads = append(out.Overloads, overload)
 	}
 	return out, nil

@@ -41,11 +41,11 @@ type Administrator struct {
 const maxSearch = 10 * time.Second
 
 func (s *PeopleService) listAdministrators(ctx context.Context, c *operation.Call, _ *ListAdministratorsInput) (*ListAdministratorsOutput, error) {
-	leave, err := s.reviews.Enter(ctx, c.Principal)
+	slot, err := s.reviews.Acquire(ctx)
 	if err != nil {
 		return nil, err
 	}
-	defer leave()
+	defer slot.Release()
 	r, err := review.New(ctx, s.Identity, c)
 	if err != nil {
 		return nil, err
@@ -100,11 +100,11 @@ func likeListRoles(row operation.Row) operation.Row {
 
 // listTrustedEntities evaluates trust policies. A token is the name of the previous page's last role.
 func (s *PeopleService) listTrustedEntities(ctx context.Context, c *operation.Call, in *ListTrustedEntitiesInput) (*ListTrustedEntitiesOutput, error) {
-	leave, err := s.reviews.Enter(ctx, c.Principal)
+	slot, err := s.reviews.Acquire(ctx)
 	if err != nil {
 		return nil, err
 	}
-	defer leave()
+	defer slot.Release()
 	r, err := review.New(ctx, s.Identity, c)
 	if err != nil {
 		return nil, err

@@ -365,6 +365,7 @@ func (i *core) openHandler(context.Context) (err error) {
 		DB: i.data.DB, Stores: i.stores, Clusters: i.clusters, Keys: i.keys, Backups: i.data.Backups(), Secrets: knownSecrets{i}, Lost: losses.Reports{Data: i.data},
 		Clock: i.clock, Outvoted: i.horizon.Outvoted, Closed: i.calls.IsClosed, Log: loglimit.New(i.common.Log),
 	})
+	i.metrics.AddAccounts(&i.traffic)
 	i.handler, err = wire.New(wire.Config{
 		Services:      i.services(),
 		Authenticator: i.identity,

@@ -36,6 +36,10 @@ func TestOverloadReportHidesOtherAccounts(t *testing.T) {
 
 		accounts := map[string]bool{}
 		for _, overload := range out.Overloads {
+			if busiest := overload.BusiestAccount; busiest != nil {
+				accounts[busiest.Account] = true
+				accounts["busiest "+busiest.Account] = true
+			}
 			for _, caller := range overload.Callers {
 				accounts[caller.Account] = true
 			}
@@ -63,7 +67,7 @@ func TestOverloadReportHidesOtherAccounts(t *testing.T) {
 		if own[batch.Account] || own[installation.DefaultAccount] {
 			t.Fatalf("the tenant sees callers in %v", own)
 		}
-		return own[tenantAccount] && visibleAccounts(admin)[batch.Account]
+		return own[tenantAccount] && visibleAccounts(admin)["busiest "+batch.Account]
 	})
 
 	wait.For(t, "the report to be withdrawn", func() bool { return len(visibleAccounts(admin)) == 0 })

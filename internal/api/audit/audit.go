@@ -104,6 +104,8 @@ type Event struct {
 
 	// Kept is set by storage when the event was stored in the transaction of a change.
 	Kept bool
+	// Size is set by storage to the length of the stored form, in bytes.
+	Size int
 }
 
 // Denied is the ErrorCode of calls without permission.

@@ -1,9 +1,11 @@
 package wire
 
 import (
-	"sync"
+	"context"
+	"sync/atomic"
 	"time"
 
+	"keyward/internal/api/fair"
 	"keyward/internal/api/operation"
 )
 
@@ -11,13 +13,8 @@ const (
 	// minSlots lets enough calls share a disk sync, and is well below a key store's 1,024 sessions.
 	minSlots    = 256
 	slotsPerCPU = 32
-	// minShare is the number of slots that a flow can use however many flows there are.
-	minShare = 2
-	// slotLease is the longest that a call holds its slot. A slower call is waiting for something
-	// other than a CPU, such as an unresponsive HSM, and must not block the calls behind it.
+	// slotLease is the longest that a call holds its slot.
 	slotLease = 500 * time.Millisecond
-	// stallTime is how long a flow may finish no call before it counts as stalled.
-	stallTime = 750 * time.Millisecond
 	// maxQueueTime is the wait after which calls are throttled. Waiting slows down a client with a
 	// bounded connection pool at no cost, whereas throttling a call costs half as much as serving it.
 	maxQueueTime = 3 * time.Second
@@ -25,166 +22,47 @@ const (
 	hardQueueTime = 4 * time.Second
 )
 
-// admission limits the number of calls in progress. Without a limit, a traffic spike would queue in
-// the Go scheduler, and delay health checks and the responses of the HSMs and the database.
-//
-// When all slots are taken, a flow can still use an equal share of that number. So only the flows
-// that cause an overload wait, and the total may exceed the limit until they have shrunk.
-type admission struct {
-	slots int
-
-	mu      sync.Mutex // guards the following fields and all flows
-	running int
-	flows   map[flowKey]*flow // only those that hold a slot
-}
-
-// flowKey identifies the calls of one user or role to one operation.
-type flowKey struct {
-	owner owner
-	row   *row
-}
-
-type flow struct {
-	key     flowKey
-	running int
-	waiting []waiter // oldest first
-	clock   operation.QueueClock
-	moved   time.Time // when the queue formed, or a call last finished since
-}
-
-type waiter struct {
-	joined   time.Duration // by the flow's clock
-	decision chan queueOutcome
-}
-
-type queueOutcome int
-
+// Limits of the queue's memory, in bytes. Connections limit the number of smaller requests.
 const (
-	admitted queueOutcome = iota // with a slot
-	bypassed                     // without a slot
-	rejected
+	maxSmallBody   = 16 << 10
+	maxLargeBodies = 32 << 20 // of all that wait
 )
 
+// admission limits the number of calls in progress. Without a limit, a traffic spike would queue in
+// the Go scheduler, and delay health checks and the responses of the HSMs and the database.
+type admission struct {
+	queue       fair.Queue
+	largeBodies atomic.Int64 // in bytes
+}
+
 func newAdmission(cpus int) *admission {
-	return &admission{slots: max(minSlots, slotsPerCPU*cpus), flows: map[flowKey]*flow{}}
+	return &admission{queue: fair.Queue{
+		Slots:    max(minSlots, slotsPerCPU*cpus),
+		Elastic:  true,
+		Lease:    slotLease,
+		Shedding: fair.Shedding{Gradual: maxQueueTime, Limit: hardQueueTime},
+	}}
 }
 
-// slot is an admitted call's share of the limit. The zero value holds nothing.
-type slot struct {
-	flow  *flow
-	lease *time.Timer
-}
-
-// acquire waits for a slot, and returns how long that took. It fails with operation.Queued.
-func (a *admission) acquire(key flowKey) (s slot, waited time.Duration, err error) {
-	f, decision := a.join(key)
-	if decision != nil {
-		joined := time.Now()
-		outcome := <-decision
-		waited = time.Since(joined)
-
-		if outcome == rejected {
-			return slot{}, waited, operation.Queued
-		}
-		if outcome == bypassed {
-			return slot{}, waited, nil
-		}
+// acquire waits for a call's turn, or fails with an operation.Overload. The slot must be released
+// even then. If there is no room for its body, the call begins at once or is throttled, so large
+// requests of a busy account do not affect callers within their share.
+func (a *admission) acquire(ctx context.Context, action string, body []byte) (fair.Slot, error) {
+	options := fair.Options{Operation: action}
+	if len(body) > maxSmallBody {
+		size := int64(cap(body))
+		options.NoWait = a.largeBodies.Add(size) > maxLargeBodies
+		defer a.largeBodies.Add(-size)
 	}
 
-	lease := time.AfterFunc(slotLease, func() { a.expire(f) })
-	return slot{flow: f, lease: lease}, waited, nil
-}
-
-// join takes a slot and returns a nil channel, or else adds the call to its flow's queue.
-func (a *admission) join(key flowKey) (*flow, <-chan queueOutcome) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-
-	f := a.flows[key]
-	if f == nil {
-		f = &flow{key: key}
-		a.flows[key] = f
+	slot, err := a.queue.AcquireWith(ctx, options)
+	if slot.Waited == 0 {
+		return slot, err
 	}
 
-	if len(f.waiting) == 0 {
-		if a.take(f) {
-			return f, nil
-		}
-		f.moved = time.Now()
+	operation.AddWait(ctx, slot.Waited)
+	if err != nil {
+		return slot, err
 	}
-
-	w := waiter{joined: f.clock.Now(), decision: make(chan queueOutcome, 1)}
-	f.waiting = append(f.waiting, w)
-	return f, w.decision
-}
-
-// release ends a call. Only finished calls advance the flow's clock, so a stall throttles nothing.
-// Below hardQueueTime, each throttles at most one other call, so throttling cannot use up the CPUs.
-func (a *admission) release(s slot) {
-	f := s.flow
-	if f == nil {
-		return
-	}
-	held := s.lease.Stop()
-
-	a.mu.Lock()
-	defer a.mu.Unlock()
-
-	if len(f.waiting) > 0 {
-		f.moved = time.Now()
-		f.clock.Step(false)
-		if f.clock.Now()-f.waiting[0].joined > maxQueueTime {
-			f.dequeue(rejected)
-		}
-	}
-	for len(f.waiting) > 0 && f.clock.Now()-f.waiting[0].joined > hardQueueTime {
-		f.dequeue(rejected)
-	}
-
-	if held {
-		a.vacate(f)
-	}
-}
-
-// expire ends a slot's lease. If the whole flow has stalled, it also lets all waiting calls proceed:
-// the server is not overloaded, and they should get their dependency's own error or timeout.
-func (a *admission) expire(f *flow) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-
-	for len(f.waiting) > 0 && time.Since(f.moved) > stallTime {
-		f.dequeue(bypassed)
-	}
-	a.vacate(f)
-}
-
-// take gives a flow another slot if it may have one. a.mu is held.
-func (a *admission) take(f *flow) bool {
-	share := max(minShare, a.slots/len(a.flows))
-	if a.running >= a.slots && f.running >= share {
-		return false
-	}
-
-	a.running++
-	f.running++
-	return true
-}
-
-// vacate frees a slot and admits the flow's next calls. Other flows need no wakeup, because a flow
-// with waiting calls always holds slots of its own. a.mu is held.
-func (a *admission) vacate(f *flow) {
-	a.running--
-	f.running--
-
-	for len(f.waiting) > 0 && a.take(f) {
-		f.dequeue(admitted)
-	}
-	if f.running == 0 {
-		delete(a.flows, f.key)
-	}
-}
-
-func (f *flow) dequeue(outcome queueOutcome) {
-	f.waiting[0].decision <- outcome
-	f.waiting = f.waiting[1:]
+	return slot, operation.CheckClient(ctx, slot.Waited)
 }

@@ -1,16 +1,22 @@
 package wire
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"keyward/internal/api/operation"
 )
 
 // burst records what happens to calls that all arrive at once.
 type burst struct {
 	sync.WaitGroup
+	account string
+	body    []byte
 
 	mu                       sync.Mutex
 	running, peak, throttled int
@@ -21,12 +27,14 @@ type burst struct {
 func (b *burst) start(a *admission, role string, calls int, duration time.Duration) {
 	for range calls {
 		b.Go(func() {
-			s, waited, err := a.acquire(flowKey{owner: owner{id: role}})
-			defer a.release(s)
+			ctx := operation.Detach(context.Background())
+			operation.SetOwner(ctx, operation.Owner{Account: cmp.Or(b.account, "111122223333"), ID: role})
+			s, err := a.acquire(ctx, "kms:Decrypt", b.body)
+			defer s.Release()
 
 			b.mu.Lock()
 			defer b.mu.Unlock()
-			b.longestWait = max(b.longestWait, waited)
+			b.longestWait = max(b.longestWait, operation.Waited(ctx))
 			if err != nil {
 				b.throttled++
 				return
@@ -67,9 +75,6 @@ func TestAdmissionThrottlesOnlySustainedOverload(t *testing.T) {
 			if c.throttled == 0 && b.longestWait > 2*slotLease {
 				t.Errorf("%s: a call waited for %v", c.name, b.longestWait)
 			}
-			if a.running != 0 || len(a.flows) != 0 {
-				t.Errorf("%s: %d slots and %d flows leaked", c.name, a.running, len(a.flows))
-			}
 		})
 	}
 }
@@ -91,6 +96,47 @@ func TestAdmissionDoesNotDelayLightCaller(t *testing.T) {
 		}
 		if heavy.peak > 3*minSlots {
 			t.Errorf("%d calls ran at once", heavy.peak)
+		}
+	})
+}
+
+func TestAdmissionDoesNotDelayQuietAccount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newAdmission(1)
+		var busy burst
+		for n := range 50 {
+			busy.start(a, fmt.Sprint("batch-", n), 100, 100*time.Millisecond)
+		}
+
+		quiet := burst{account: "444455556666"}
+		quiet.start(a, "checkout", minSlots/2, time.Millisecond)
+		quiet.Wait()
+		busy.Wait()
+
+		if quiet.longestWait != 0 || busy.longestWait == 0 {
+			t.Errorf("the quiet account waited %v, and the busy one %v", quiet.longestWait, busy.longestWait)
+		}
+	})
+}
+
+func TestAdmissionQueuesLargeRequestsWithinItsMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const room = 32
+		a := newAdmission(1)
+		body := make([]byte, maxLargeBodies/room)
+
+		var small burst
+		busy, quiet := burst{body: body}, burst{body: body, account: "444455556666"}
+		small.start(a, "batch", minSlots, 100*time.Millisecond)
+		busy.start(a, "batch", room+10, time.Millisecond)
+		quiet.start(a, "checkout", 10, time.Millisecond)
+		small.Wait()
+		busy.Wait()
+		quiet.Wait()
+
+		if busy.throttled != 10 || busy.longestWait == 0 || quiet.throttled != 0 || a.largeBodies.Load() != 0 {
+			t.Errorf("%d and %d calls were throttled, after up to %v, and %d bytes leaked",
+				busy.throttled, quiet.throttled, busy.longestWait, a.largeBodies.Load())
 		}
 	})
 }

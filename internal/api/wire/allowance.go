@@ -43,20 +43,10 @@ var openActions = map[string]struct {
 	"keyward:GetOutageGrace":       {},
 }
 
-// owner is a user or role with all its sessions and access keys, of which a caller can make many.
-type owner struct{ account, id string }
-
-func ownerOf(c *policy.Caller) owner {
-	if c.Temporary != nil && c.Temporary.Issuer != nil {
-		return owner{c.Account, c.Temporary.Issuer.PrincipalID}
-	}
-	return owner{c.Account, c.PrincipalID}
-}
-
 // budget is what an owner may use at one rate.
 type budget struct {
-	owner
-	rate quota.Rate
+	owner operation.Owner
+	rate  quota.Rate
 }
 
 // allowances has the allowance of each owner.
@@ -67,7 +57,7 @@ type allowances struct {
 
 	mu      sync.Mutex // guards the following fields
 	since   time.Time  // start of the regionPeriod
-	regions map[owner][]string
+	regions map[operation.Owner][]string
 }
 
 // admit reports whether a call may run. It charges the call if it needs no permission, and has none.
@@ -105,7 +95,7 @@ func (a *allowances) charge(e *audit.Event) bool {
 
 func (a *allowances) take(e *audit.Event, n int, rate quota.Rate) bool {
 	// With the event's time, a slow call would look like a clock that was set back, and refill the bucket.
-	return a.budgets.Take(budget{ownerOf(&e.Caller), rate}, n, rate, a.now())
+	return a.budgets.Take(budget{operation.OwnerOf(&e.Caller), rate}, n, rate, a.now())
 }
 
 // limitRegion moves an event to the installation's Region if its owner has too many others.
@@ -113,9 +103,9 @@ func (a *allowances) limitRegion(e *audit.Event) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if e.Time.Sub(a.since) >= regionPeriod {
-		a.since, a.regions = e.Time, map[owner][]string{}
+		a.since, a.regions = e.Time, map[operation.Owner][]string{}
 	}
-	who := ownerOf(&e.Caller)
+	who := operation.OwnerOf(&e.Caller)
 	switch used := a.regions[who]; {
 	case e.Region == a.home || slices.Contains(used, e.Region):
 	case len(used) < maxRegions:

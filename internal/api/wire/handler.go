@@ -26,6 +26,7 @@ import (
 	"github.com/google/uuid"
 
 	"keyward/internal/api/audit"
+	"keyward/internal/api/fair"
 	"keyward/internal/api/operation"
 	"keyward/internal/api/policy"
 	"keyward/internal/api/sigv4"
@@ -87,7 +88,7 @@ type Handler struct {
 	defaultQuery *service            // serves Query requests that name no service: STS if it is mounted, because it has unsigned operations
 
 	admission  *admission
-	exempt     *quota.Buckets[owner] // see yieldToIndexing; the zero owner is the total
+	exempt     *quota.Buckets[operation.Owner] // see yieldToIndexing; the zero owner is the total
 	arrivals   arrivals
 	refusals   refusalLimiter // of senders that are not authenticated
 	advice     adviceLimiter
@@ -104,7 +105,7 @@ func New(c Config) (*Handler, error) {
 	h.allowances = allowances{home: c.Region, now: c.Now, budgets: quota.NewBuckets[budget](5 * maxOwners)} // an owner has five rates
 	h.floods, h.overloads = newSummaries("throttledCalls"), newSummaries("throttledByOverload")
 	h.admission = newAdmission(runtime.GOMAXPROCS(0))
-	h.exempt = quota.NewBuckets[owner](maxOwners)
+	h.exempt = quota.NewBuckets[operation.Owner](maxOwners)
 	for _, s := range c.Services {
 		mounted, err := mount(s)
 		if err != nil {
@@ -150,9 +151,8 @@ type exchange struct {
 	refused   bool     // the call failed by its sender's fault, before policies allowed anything
 	flood     bool     // the call is over its owner's allowance
 
-	slot   slot
-	queued time.Duration // the wait for admission
-	shed   bool          // the call was throttled because of overload
+	slot fair.Slot
+	shed bool // the call was throttled because of overload
 
 	failure  error               // why the call failed, unless it was shed
 	response *operation.Response // for web only
@@ -185,9 +185,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		release(out)
 	}
 	took := time.Since(began)
-	if h.config.Traffic != nil && x.authenticated() {
-		h.config.Traffic.Add(began.Add(took), traffic.Call{Caller: &x.event.Caller, Queued: x.queued, Throttled: x.shed})
-	}
+	h.countTraffic(r.Context(), &x, began.Add(took))
 	if h.config.Observe != nil {
 		h.config.Observe(x.serviceName(), x.operationName(), status.code, took)
 	}
@@ -216,7 +214,7 @@ func (x *exchange) operationName() string {
 // safeCall runs the call and turns a panic into an internal failure.
 func (h *Handler) safeCall(w http.ResponseWriter, r *http.Request, x *exchange, eventID string) (body []byte, status answer) {
 	defer h.leave(x) // runs last
-	defer func() { h.admission.release(x.slot) }()
+	defer func() { x.slot.Release() }()
 	defer func() {
 		if p := recover(); p != nil {
 			body, status = h.refuse(r.Context(), x, panicked(p))
@@ -243,7 +241,8 @@ func (h *Handler) call(w http.ResponseWriter, r *http.Request, x *exchange, even
 	if err := h.enter(x); err != nil {
 		return nil, err
 	}
-	if err := h.awaitTurn(x.context(r), x, ownerOf(&principal.Caller)); err != nil {
+	operation.SetOwner(r.Context(), operation.OwnerOf(&principal.Caller))
+	if err := h.awaitTurn(x.context(r), x); err != nil {
 		h.beginEvent(r, x, eventID, principal, scope)
 		return nil, err
 	}

@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"keyward/internal/api/audit"
+	"keyward/internal/api/operation"
 	"keyward/internal/api/policy"
 	"keyward/internal/base/arn"
 	"keyward/internal/base/quota"
@@ -27,7 +28,8 @@ func (h *Handler) recordInactive(r *http.Request, x *exchange, eventID string, r
 		return
 	}
 	caller, region := inactive.Signer()
-	if !h.allowances.budgets.Take(budget{owner{caller.Account, caller.AccessKeyID}, inactiveEvents}, 1, inactiveEvents, h.config.Now()) {
+	key := operation.Owner{Account: caller.Account, ID: caller.AccessKeyID}
+	if !h.allowances.budgets.Take(budget{key, inactiveEvents}, 1, inactiveEvents, h.config.Now()) {
 		return
 	}
 	call := &exchange{requestID: x.requestID, service: x.service, chosen: x.chosen, request: x.request}

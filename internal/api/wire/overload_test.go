@@ -3,11 +3,14 @@ package wire_test
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/iam"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 
+	"keyward/internal/api/policy"
+	"keyward/internal/api/traffic"
 	"keyward/internal/keywardtest/apitest"
 )
 
@@ -38,5 +41,22 @@ func TestOverloadSparesChanges(t *testing.T) {
 	}
 	if _, err := sts.NewFromConfig(w.config()).GetSessionToken(t.Context(), nil); err != nil {
 		t.Errorf("a session: %v", err)
+	}
+}
+
+func TestBacklogSparesOnlyAccountsThatWriteLittle(t *testing.T) {
+	for busiest, wantThrottled := range map[string]bool{"777788889999": false, account: true} {
+		w := newWorld(t)
+		w.behind.Store(true)
+		load := traffic.Call{Caller: &policy.Caller{Account: busiest}, AuditBytes: 1 << 30}
+
+		var err error
+		for n := 0; n < 50 && err == nil; n++ { // more than a role's exempt rate
+			w.traffic.Add(time.Now().Add(-time.Second), load)
+			_, err = kms.NewFromConfig(w.config()).ListKeys(t.Context(), nil)
+		}
+		if (err != nil) != wantThrottled {
+			t.Errorf("if %s writes the most: %v", busiest, err)
+		}
 	}
 }

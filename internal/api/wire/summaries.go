@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"keyward/internal/api/audit"
+	"keyward/internal/api/operation"
 	"keyward/internal/api/policy"
 	"keyward/internal/base/delay"
 )
@@ -45,17 +46,17 @@ type summaries struct {
 	member string     // of additionalEventData, for the number of calls
 	due    []*summary // complete, but not stored yet; only record uses it
 
-	mu       sync.Mutex                    // guards counting
-	counting map[owner]map[string]*summary // by Region
+	mu       sync.Mutex                              // guards counting
+	counting map[operation.Owner]map[string]*summary // by Region
 }
 
 func newSummaries(member string) *summaries {
-	return &summaries{member: member, counting: map[owner]map[string]*summary{}}
+	return &summaries{member: member, counting: map[operation.Owner]map[string]*summary{}}
 }
 
 // count adds a throttled call to its summary. It returns false if there are too many owners.
 func (s *summaries) count(x *exchange) bool {
-	e, who, throttled := x.event, ownerOf(&x.event.Caller), x.throttled()
+	e, who, throttled := x.event, operation.OwnerOf(&x.event.Caller), x.throttled()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.counting[who] == nil {
@@ -82,7 +83,7 @@ func (s *summaries) count(x *exchange) bool {
 func (s *summaries) has(c *policy.Caller) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.counting[ownerOf(c)] != nil
+	return s.counting[operation.OwnerOf(c)] != nil
 }
 
 // SummarizeFloods records the numbers of throttled calls until ctx ends, and then once more.

@@ -28,6 +28,7 @@ import (
 
 	"keyward/internal/api/audit"
 	"keyward/internal/api/operation"
+	"keyward/internal/api/traffic"
 	"keyward/internal/api/wire"
 	"keyward/internal/base/fault"
 	"keyward/internal/base/secret"
@@ -119,6 +120,7 @@ type world struct {
 	identity *identity.Service
 	journal  journal
 	behind   atomic.Bool
+	traffic  traffic.Counter
 	now      atomic.Pointer[time.Time]
 	log      lockedBuffer
 	overload atomic.Value // the latest reason
@@ -144,6 +146,7 @@ func newWorldWith(t testing.TB, recorder audit.Recorder) *world {
 		Authenticator: w.identity, Recorder: recorder, Behind: w.behind.Load, Region: "eu-central-1",
 		Now:        func() time.Time { return *w.now.Load() },
 		Log:        slog.New(slog.NewTextHandler(&w.log, nil)),
+		Traffic:    &w.traffic,
 		Overloaded: func(reason operation.Overload) { w.overload.Store(reason) },
 		Observe: func(service, operation, code string, took time.Duration) {
 			if took < 0 {

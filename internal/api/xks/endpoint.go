@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"keyward/internal/api/fair"
 	"keyward/internal/base/certexpiry"
 )
 
@@ -28,7 +29,7 @@ const (
 type Endpoint struct {
 	network *Network
 	host    string
-	slots   chan struct{} // has an element for each request under way, on the current transport or an earlier one
+	slots   fair.Queue // one for each request under way, on the current transport or an earlier one
 	current atomic.Pointer[transport]
 	closed  atomic.Bool
 	chain   atomic.Pointer[[]*x509.Certificate]
@@ -44,7 +45,7 @@ type transport struct {
 
 // Endpoint returns the Endpoint of "https://HOST". It opens connections when calls need them.
 func (n *Network) Endpoint(endpoint string) *Endpoint {
-	e := &Endpoint{network: n, host: hostOf(endpoint), slots: make(chan struct{}, maxConnections)}
+	e := &Endpoint{network: n, host: hostOf(endpoint), slots: fair.Queue{Slots: maxConnections}}
 	e.current.Store(e.newTransport())
 	return e
 }
@@ -116,12 +117,11 @@ func (e *Endpoint) send(request *http.Request) (a answer, repeat bool) {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(request.Context(), e.network.timeout())
 	defer cancel()
-	select {
-	case e.slots <- struct{}{}:
-		defer func() { <-e.slots }()
-	case <-ctx.Done():
-		return answer{err: &Failure{TimedOut, ctx.Err()}}, true
+	slot, err := e.slots.Acquire(ctx)
+	if err != nil {
+		return answer{err: &Failure{TimedOut, err}}, true
 	}
+	defer slot.Release()
 	var p progress
 	t := e.current.Load()
 	a = t.exchange(request.WithContext(p.trace(ctx)))

@@ -16,7 +16,8 @@ import (
 
 var keyward = commandtest.Runner(command.Run)
 
-const overloadResponse = `{"Overloads": [{"Node": "node-b", "Calls": 900, "Throttled": 400, "Callers": [
+const overloadResponse = `{"Overloads": [{"Node": "node-b", "Calls": 900, "Throttled": 400,
+	"BusiestAccount": {"Account": "111122223333", "Calls": 895, "Throttled": 400}, "Callers": [
 	{"PrincipalArn": "arn:aws:iam::111122223333:role/batch", "Calls": 890, "Throttled": 400}]}]}`
 
 // useOverloadedEndpoint simulates a server whose audit log searches hang, and which throttles the
@@ -71,7 +72,7 @@ func TestDoctorReportsOverloadWithoutTheAuditLog(t *testing.T) {
 		t.Errorf("exit status %d after %d audit log searches", status, searches.Load())
 	}
 	wantPhrases(t, stdout, "node-b", "role/batch (890 requests, 400 throttled)", "sizing.md",
-		"audit log searches are taking too long")
+		"account is 111122223333 (895 requests", "audit log searches are taking too long")
 }
 
 func TestThrottledDoctorStillReportsOverload(t *testing.T) {
@@ -82,6 +83,6 @@ func TestThrottledDoctorStillReportsOverload(t *testing.T) {
 	if status != cli.StatusUnexamined {
 		t.Errorf("exit status %d", status)
 	}
-	wantPhrases(t, stdout, `"name": "overload"`)
+	wantPhrases(t, stdout, `"name": "overload"`, `"busiestAccount": "111122223333"`)
 	wantPhrases(t, stderr, "ThrottlingException", "role/batch")
 }

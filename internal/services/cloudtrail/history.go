@@ -139,12 +139,11 @@ func (s *Service) KeyUses(ctx context.Context, scope arn.Scope, keyID string, fi
 		return nil, since, err
 	}
 
-	select {
-	case s.useReaders <- struct{}{}:
-		defer func() { <-s.useReaders }()
-	case <-ctx.Done():
-		return nil, since, ctx.Err()
+	slot, err := s.useReaders.Acquire(ctx)
+	if err != nil {
+		return nil, since, err
 	}
+	defer slot.Release()
 
 	if all, err = s.config.Store.KeyUses(ctx, scope, keyID, first, last); err != nil {
 		return nil, since, fmt.Errorf("cloudtrail: reading the uses of a key: %w", err)

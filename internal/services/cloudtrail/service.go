@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"keyward/internal/api/fair"
 	"keyward/internal/api/operation"
 	"keyward/internal/base/arn"
 	"keyward/internal/base/delay"
@@ -83,10 +84,10 @@ type Service struct {
 	wake    chan struct{} // for Run; capacity 1
 	moved   chan struct{} // for RunRemoval; capacity 1
 	totals  keptTotals
-	summing sync.Mutex // keeps the long queries of DayTotals from taking all database connections
+	summing fair.Queue // keeps the long queries of DayTotals from taking all database connections
 	bound   backlogBound
 
-	useReaders chan struct{} // a semaphore for KeyUses
+	useReaders fair.Queue // for KeyUses
 
 	witness  limitsWitness
 	verified atomic.Pointer[verifiedLimits]
@@ -126,7 +127,7 @@ func New(c Config) *Service {
 	}
 	s := &Service{config: c, lookups: quota.NewBuckets[arn.Scope](maxLookups), wake: make(chan struct{}, 1), moved: make(chan struct{}, 1)}
 	s.maxSearched, s.packSize = maxSearched, packBytes
-	s.useReaders = make(chan struct{}, maxUseReaders)
+	s.useReaders.Slots = maxUseReaders
 	s.witness.dir = c.Dir
 	s.complete.Store(c.Now().UnixMilli())
 	return s

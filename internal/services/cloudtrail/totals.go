@@ -23,8 +23,11 @@ func (s *Service) DayTotals(ctx context.Context, scope arn.Scope, first, last in
 		return nil, since, err
 	}
 
-	s.summing.Lock()
-	defer s.summing.Unlock()
+	slot, err := s.summing.Acquire(ctx)
+	if err != nil {
+		return nil, since, err
+	}
+	defer slot.Release()
 
 	kept := s.totals.at(now)
 	for day := first; day <= last; day++ { // a query for each day keeps them short, also with many keys

@@ -173,6 +173,7 @@ func (l *JournalLog) AddToChange(ctx context.Context, tx *sql.Tx, e *audit.Event
 	if err != nil {
 		return err
 	}
+	e.Size = len(lines)
 	_, err = tx.ExecContext(ctx, `INSERT INTO audit_batch (events, after) VALUES (?, ?)`, lines, l.End())
 	return err
 }

@@ -166,6 +166,7 @@ func (r *Recorder) join(e *audit.Event, lines []byte) (b *batch, joined bool, er
 	}
 	b.Events = append(b.Events, lines...)
 	b.Uses.add(e)
+	e.Size = len(lines)
 	b.count++
 	delay.Wake(r.wake)
 	return b, true, nil

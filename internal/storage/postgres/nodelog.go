@@ -112,6 +112,7 @@ func (l *nodeLog) AddToChange(ctx context.Context, tx *sql.Tx, e *audit.Event) e
 	if err != nil {
 		return err
 	}
+	e.Size = len(lines)
 	known, err := changesRow(tx.ExecContext(ctx, `INSERT INTO audit_batch (events) SELECT ?2 FROM node WHERE id = ?1`,
 		l.node, compress(lines)))
 	if err == nil && !known {

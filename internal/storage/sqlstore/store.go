@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"keyward/internal/api/audit"
+	"keyward/internal/api/fair"
 	"keyward/internal/api/operation"
 	"keyward/internal/base/delay"
 	"keyward/internal/base/rootkey"
@@ -137,6 +138,8 @@ type DB struct {
 	refused func(RowName) // see OnRefusal
 	// alone is locked by changes that conflicted repeatedly, and read-locked by all others.
 	alone sync.RWMutex
+	// writers has a slot for each connection of write, whose own queue ignores accounts.
+	writers fair.Queue
 	// indexing has a capacity of 1, and is full while Trail.IndexDeferred runs.
 	indexing chan struct{}
 }
@@ -155,8 +158,15 @@ func New(c Config) *DB {
 		indexing: make(chan struct{}, 1),
 	}
 	db.read = reader{c.Read, db, c.Limits.Read, c.Limits.Hold}
+	if c.Write != nil {
+		db.writers.Slots = c.Write.Stats().MaxOpenConnections
+		db.writers.Lease = writerLease
+	}
 	return db
 }
+
+// writerLease frees the slot of a change that hangs, and may have lost its connection long ago.
+const writerLease = time.Second
 
 // Close writes the remaining events and closes the database.
 func (db *DB) Close() error {
@@ -244,6 +254,11 @@ func (db *DB) tryChange(ctx context.Context, event *audit.Event, fn func(transac
 		err = explainSlow(ctx, err)
 		end()
 	}()
+	slot, err := db.writers.Acquire(ctx)
+	if err != nil {
+		return fmt.Errorf("beginning a transaction: %w", err)
+	}
+	defer slot.Release()
 	verifies := db.newVerifier(ctx)
 	tx, err := db.write.BeginTx(ctx, nil)
 	if err != nil {

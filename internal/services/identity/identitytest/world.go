@@ -22,6 +22,7 @@ import (
 	"github.com/aws/smithy-go"
 
 	"keyward/internal/api/operation"
+	"keyward/internal/api/traffic"
 	"keyward/internal/api/wire"
 	"keyward/internal/base/rootkey"
 	"keyward/internal/keywardtest/must"
@@ -59,7 +60,8 @@ type World struct {
 	Ahead    atomic.Int64 // how far the services' clock is ahead of the clients'
 	stopped  atomic.Pointer[time.Time]
 	Admin    aws.Credentials
-	Tokens   *oidc.Verifier // Serve uses it
+	Tokens   *oidc.Verifier   // Serve uses it
+	Traffic  *traffic.Counter // Serve uses it; may be nil
 }
 
 // New returns a World with one account.
@@ -112,6 +114,7 @@ func (w *World) Serve() {
 	h, err := wire.New(wire.Config{
 		Services:      []operation.Service{toy, awsiam.API(w.Identity), awssts.API(w.Identity, w.Tokens)},
 		Authenticator: w.Identity, Recorder: w.DB, Now: w.Now, Log: slog.New(slog.DiscardHandler),
+		Traffic: w.Traffic,
 	})
 	w.Must(err)
 	server := httptest.NewServer(h)

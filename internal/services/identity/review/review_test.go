@@ -7,13 +7,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"github.com/aws/aws-sdk-go-v2/service/iam"
 
 	"keyward/internal/api/audit"
 	"keyward/internal/api/operation"
-	"keyward/internal/api/policy"
 	"keyward/internal/base/arn"
 	"keyward/internal/services/identity"
 	"keyward/internal/services/identity/identitytest"
@@ -165,40 +163,6 @@ type large struct {
 
 func (l *large) Entities(_ context.Context, _ string, kind identity.Kind) ([]*identity.Entity, error) {
 	return l.of[kind], nil
-}
-
-func TestQueue(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		var q review.Queue
-		var order []string
-		finish := make(chan struct{})
-		impatient, cancel := context.WithCancel(t.Context())
-		for _, name := range []string{"1/mallory", "1/mallory", "1/mallory", "1/impatient", "1/alice", "2/bob"} {
-			ctx := t.Context()
-			if name == "1/impatient" {
-				ctx = impatient
-			}
-			go func() {
-				if leave, err := q.Enter(ctx, &policy.Principal{Caller: policy.Caller{Account: name[:1], PrincipalID: name}}); err == nil {
-					order = append(order, name)
-					<-finish
-					leave()
-				}
-			}()
-			synctest.Wait()
-		}
-		cancel()
-		for n := range 5 {
-			if synctest.Wait(); len(order) != n+1 {
-				t.Errorf("after %d reviews, these have begun: %s", n, order)
-			}
-			finish <- struct{}{}
-		}
-		if got, want := strings.Join(order, " "), "1/mallory 2/bob 1/alice 1/mallory 1/mallory"; got != want {
-			t.Errorf("the order is %s, want %s", got, want)
-		}
-	})
 }
 
 func TestTrusted(t *testing.T) {

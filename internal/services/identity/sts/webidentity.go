@@ -65,6 +65,8 @@ func (s sessions) assumeWithClaims(
 	if err := claims.admit(c, role, p, &facts); err != nil {
 		return nil, err
 	}
+	// Anybody can get a token from a public provider, so only the trust policy makes this the account's call.
+	operation.SetOwner(ctx, operation.Owner{Account: p.Account, ID: role.ID})
 	c.Event.Response.Add("subjectFromWebIdentityToken", claims.Subject)
 	c.Event.Response.Add("provider", p.ARN())
 	c.Event.Response.Add("audience", claims.audience)

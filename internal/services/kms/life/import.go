@@ -68,7 +68,7 @@ func (s *Service) ImportKeyMaterial(
 	if err := onlySymmetric(k.Key, in); err != nil {
 		return nil, err
 	}
-	brought, err := s.unwrap(k.Key, in)
+	brought, err := s.unwrap(ctx, k.Key, in)
 	if err != nil {
 		return nil, err
 	}
@@ -133,8 +133,8 @@ func onlySymmetric(k *keys.Key, in *kms.ImportKeyMaterialInput) error {
 }
 
 // unwrap decrypts the material in a request and returns its record.
-func (s *Service) unwrap(k *keys.Key, in *kms.ImportKeyMaterialInput) (keys.MaterialRecord, error) {
-	m, err := s.Material.Default.Unwrap(k, in.ImportToken, in.EncryptedKeyMaterial, s.Now())
+func (s *Service) unwrap(ctx context.Context, k *keys.Key, in *kms.ImportKeyMaterialInput) (keys.MaterialRecord, error) {
+	m, err := s.Material.Default.Unwrap(ctx, k, in.ImportToken, in.EncryptedKeyMaterial, s.Now())
 	if err != nil {
 		return m, err
 	}

@@ -116,10 +116,11 @@ func (d *DefaultStore) ImportParameters(
 
 // wrappingKey generates an RSA key, which can take several seconds.
 func (d *DefaultStore) wrappingKey(ctx context.Context, spec types.WrappingKeySpec) (*rsa.PrivateKey, error) {
-	if err := d.rsaGeneration.acquire(ctx); err != nil {
+	slot, err := d.rsaGeneration.acquire(ctx)
+	if err != nil {
 		return nil, err
 	}
-	defer d.rsaGeneration.release()
+	defer slot.Release()
 	key, err := d.NewWrappingKey(wrappingSizes[spec])
 	if err != nil {
 		return nil, fmt.Errorf("kms: making a wrapping key: %w", err)
@@ -132,7 +133,13 @@ func (d *DefaultStore) wrappingKey(ctx context.Context, spec types.WrappingKeySp
 func (d *DefaultStore) EndImportTokens(secret int) { d.oldestTokens.Store(int64(secret)) }
 
 // Unwrap decrypts imported material for k with its token, and encrypts it with the root key.
-func (d *DefaultStore) Unwrap(k *keys.Key, token, encrypted []byte, now time.Time) (m keys.MaterialRecord, err error) {
+func (d *DefaultStore) Unwrap(ctx context.Context, k *keys.Key, token, encrypted []byte, now time.Time) (m keys.MaterialRecord, err error) {
+	slot, err := d.privateKeyUse.acquire(ctx)
+	if err != nil {
+		return m, err
+	}
+	defer slot.Release()
+
 	t, err := d.openToken(k, token)
 	if err != nil {
 		return m, err

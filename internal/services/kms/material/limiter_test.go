@@ -9,32 +9,31 @@ import (
 	"testing/synctest"
 	"time"
 
+	"keyward/internal/api/fair"
 	"keyward/internal/api/operation"
 )
 
+// occupy takes a slot that must be free.
+func occupy(t *testing.T, slots *limiter) fair.Slot {
+	t.Helper()
+	slot, err := slots.acquire(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return slot
+}
+
 func TestLimiter(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		slots := newLimiter(0)
-		if err := slots.acquire(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		gone, cancel := context.WithCancel(t.Context())
-		cancel()
-		if err := slots.acquire(gone); !errors.Is(err, context.Canceled) {
-			t.Errorf("with a canceled context: %v", err)
-		}
-		begun := time.Now()
-		if err := slots.acquire(t.Context()); err != error(operation.Queued) || time.Since(begun) != maxWait {
-			t.Errorf("after %v: %v", time.Since(begun), err)
-		}
-		next := make(chan error)
-		go func() { next <- slots.acquire(t.Context()) }()
-		synctest.Wait() // until the goroutine waits
-		slots.release()
-		if err := <-next; err != nil {
-			t.Errorf("after a release: %v", err)
-		}
-	})
+	for _, slots := range []*limiter{newLimiter(0), newPatientLimiter(0)} {
+		synctest.Test(t, func(t *testing.T) {
+			defer occupy(t, slots).Release()
+
+			ctx := operation.Detach(t.Context())
+			if _, err := slots.acquire(ctx); !errors.Is(err, operation.Queued) || operation.Waited(ctx) != maxWait {
+				t.Errorf("after %v: %v", operation.Waited(ctx), err)
+			}
+		})
+	}
 }
 
 // load starts calls at an interval, each of which needs the only slot for 10 ms. It returns the number of throttled calls, and the longest
@@ -45,7 +44,7 @@ func load(t *testing.T, slots *limiter, calls int, interval time.Duration) (thro
 	for n := range calls {
 		all.Go(func() {
 			begun := time.Now()
-			err := slots.acquire(t.Context())
+			slot, err := slots.acquire(t.Context())
 			mu.Lock()
 			if err != nil {
 				throttled++
@@ -55,7 +54,7 @@ func load(t *testing.T, slots *limiter, calls int, interval time.Duration) (thro
 			mu.Unlock()
 			if err == nil {
 				time.Sleep(10 * time.Millisecond)
-				slots.release()
+				slot.Release()
 			}
 		})
 		time.Sleep(interval)
@@ -73,10 +72,7 @@ func TestOnlyLastingOverloadIsThrottled(t *testing.T) {
 		if throttled, _ := load(t, slots, 180, 0); throttled > 0 {
 			t.Errorf("%d calls of a burst are throttled", throttled)
 		}
-		if err := slots.acquire(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		time.AfterFunc(10*time.Second, slots.release)
+		time.AfterFunc(10*time.Second, occupy(t, slots).Release)
 		if throttled, _ := load(t, slots, 100, 0); throttled > 0 {
 			t.Errorf("%d calls behind a stalled one are throttled", throttled)
 		}
@@ -96,9 +92,9 @@ func TestFullQueueThrottlesAtOnce(t *testing.T) {
 		for range 20 { // more than the queue has room for
 			all.Go(func() {
 				begun := time.Now()
-				err := slots.acquire(t.Context())
+				slot, err := slots.acquire(t.Context())
 				if err == nil {
-					slots.release()
+					slot.Release()
 				}
 				mu.Lock()
 				defer mu.Unlock()
@@ -118,16 +114,19 @@ func TestNoSlotForAClientThatHasLeft(t *testing.T) {
 		request, leave := context.WithCancel(t.Context())
 		leave()
 		slots, gone := newLimiter(0), operation.Detach(request)
-		if err := slots.acquire(gone); err != nil {
+		first, err := slots.acquire(gone)
+		if err != nil {
 			t.Fatalf("without a wait: %v", err)
 		}
-		time.AfterFunc(time.Second, slots.release)
-		if err := slots.acquire(gone); !errors.Is(err, operation.ClientLeft) || len(slots.slots) > 0 {
-			t.Errorf("after a wait: %v, and %d slots are taken", err, len(slots.slots))
+		time.AfterFunc(time.Second, first.Release)
+		if _, err := slots.acquire(gone); !errors.Is(err, operation.ClientLeft) {
+			t.Errorf("after a wait: %v", err)
 		}
+		occupy(t, slots)
+
 		patient := newPatientLimiter(0)
-		time.AfterFunc(time.Second, patient.release)
-		if err := errors.Join(patient.acquire(gone), patient.acquire(gone)); err != nil {
+		time.AfterFunc(time.Second, occupy(t, patient).Release)
+		if _, err := patient.acquire(gone); err != nil {
 			t.Errorf("behind the generation of a key: %v", err)
 		}
 	})
@@ -146,12 +145,13 @@ func TestRequestsOfALongQueueFinishInGroups(t *testing.T) {
 			var all sync.WaitGroup
 			for n := range requests {
 				all.Go(func() {
-					if err := slots.acquire(t.Context()); err != nil {
+					slot, err := slots.acquire(t.Context())
+					if err != nil {
 						t.Error(err)
 						return
 					}
 					time.Sleep(time.Millisecond)
-					slots.releaseInGroup()
+					slots.releaseInGroup(t.Context(), slot)
 					got[n] = time.Since(begun).Milliseconds()
 				})
 			}
@@ -166,17 +166,36 @@ func TestRequestsOfALongQueueFinishInGroups(t *testing.T) {
 func TestAGroupThatStaysIncompleteContinues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		slots := newLimiter(0)
-		if err := slots.acquire(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		first := occupy(t, slots)
 		for range 4 * queuePerGroup {
-			go func() { _ = slots.acquire(t.Context()) }() // one never finishes; the others give up when the test ends
+			go func() { _, _ = slots.acquire(t.Context()) }() // one never finishes; the others give up when the test ends
 		}
 		synctest.Wait()
 		begun := time.Now()
-		slots.releaseInGroup()
+		slots.releaseInGroup(t.Context(), first)
 		if waited := time.Since(begun); waited != maxGroupWait {
 			t.Errorf("waited %v, want %v", waited, maxGroupWait)
 		}
 	})
+}
+
+func TestQuietAccountWaitsForOneOperation(t *testing.T) {
+	const operationTime = 10 * time.Millisecond
+
+	for _, slots := range []*limiter{newLimiter(0), newPatientLimiter(0)} {
+		synctest.Test(t, func(t *testing.T) {
+			var busy sync.WaitGroup
+			defer busy.Wait()
+			busy.Go(func() { load(t, slots, 1000, operationTime/2) })
+			time.Sleep(4 * time.Second)
+
+			ctx, begun := operation.Detach(t.Context()), time.Now()
+			operation.SetOwner(ctx, operation.Owner{Account: "444455556666"})
+			slot, err := slots.acquire(ctx)
+			slots.releaseInGroup(ctx, slot)
+			if err != nil || time.Since(begun) > operationTime {
+				t.Errorf("after %v: %v", time.Since(begun), err)
+			}
+		})
+	}
 }

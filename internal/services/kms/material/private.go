@@ -40,10 +40,11 @@ func costly(spec types.KeySpec) bool {
 // first acquire a slot, which limits how many operations run at once.
 func (d *DefaultStore) WithPrivateKey(ctx context.Context, k *keys.Key, do func(*keyspec.Key) error) error {
 	if costly(k.Spec) {
-		if err := d.privateKeyUse.acquire(ctx); err != nil {
+		slot, err := d.privateKeyUse.acquire(ctx)
+		if err != nil {
 			return err
 		}
-		defer d.privateKeyUse.releaseInGroup()
+		defer d.privateKeyUse.releaseInGroup(ctx, slot)
 	}
 	key, err := d.private(k, &k.Material)
 	if err != nil {
@@ -55,10 +56,11 @@ func (d *DefaultStore) WithPrivateKey(ctx context.Context, k *keys.Key, do func(
 // WithAttestationSlot limits how many attestation documents are verified at once. That happens before the permission check, so it has slots of
 // its own: callers without permissions cannot take those of private keys.
 func (d *DefaultStore) WithAttestationSlot(ctx context.Context, verify func() error) error {
-	if err := d.attestation.acquire(ctx); err != nil {
+	slot, err := d.attestation.acquire(ctx)
+	if err != nil {
 		return err
 	}
-	defer d.attestation.release()
+	defer slot.Release()
 	return verify()
 }
 
@@ -84,11 +86,17 @@ func (d *DefaultStore) generate(ctx context.Context, name types.KeySpec) (secret
 	if err != nil {
 		return secret.Bytes{}, err
 	}
-	if keyspec.IsRSA(name) {
-		if err := d.rsaGeneration.acquire(ctx); err != nil {
+	if costly(name) {
+		slots := d.privateKeyUse // generating the other keys costs about as much as using them
+		if keyspec.IsRSA(name) {
+			slots = d.rsaGeneration
+		}
+
+		slot, err := slots.acquire(ctx)
+		if err != nil {
 			return secret.Bytes{}, err
 		}
-		defer d.rsaGeneration.release()
+		defer slot.Release()
 	}
 	return spec.Generate()
 }
