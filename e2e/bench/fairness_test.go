@@ -115,7 +115,13 @@ func (t *tenants) createAccount(b *testing.B, id string) aws.Config {
 	must.Do(b, operatorclient.New(config).Call(b.Context(), "CreateAccount", &operator.CreateAccountInput{AccountId: &id}, &made))
 
 	config.Credentials = credentials.NewStaticCredentialsProvider(*made.AccessKey.AccessKeyId, *made.AccessKey.SecretAccessKey, "")
-	config.HTTPClient = &http.Client{Transport: &http.Transport{TLSClientConfig: t.tls, MaxIdleConnsPerHost: 10}}
+	config.HTTPClient = &http.Client{Transport: &http.Transport{
+		TLSClientConfig:     t.tls,
+		MaxIdleConnsPerHost: 10,
+		// Go keeps connections that it has opened but never used, and keyward closes silent ones.
+		// Without retries, a call would fail if it took one just then.
+		IdleConnTimeout: 3 * time.Second,
+	}}
 	return config
 }
 
@@ -217,7 +223,7 @@ func (t *tenants) overload(b *testing.B, name string, requests func() [][]byte, 
 		all.Go(func() { quiet[n].generate(start, end, q.perSecond, func(int) error { return q.call() }) })
 	}
 
-	time.Sleep(*phaseTime * 3 / 4)
+	time.Sleep(*phaseTime * 9 / 10) // requests count when they end, which can take 20 seconds
 	doctor := t.runDoctor(b.Context())
 	all.Wait()
 
@@ -231,6 +237,12 @@ func (t *tenants) overload(b *testing.B, name string, requests func() [][]byte, 
 	fmt.Printf("  %-28s %s; %d attempts throttled\n", "busy account", busy.summary(), throttled)
 	for n, q := range t.quiet {
 		fmt.Printf("  %-28s %s\n", "quiet: "+q.name, quiet[n].summary())
+		for _, call := range quiet[n].all {
+			if call.err != nil {
+				fmt.Printf("    first failure, after %.2f s: %v\n", call.took.Seconds(), call.err)
+				break
+			}
+		}
 	}
 	fmt.Printf("  %-28s %s\n", "doctor", doctor)
 }
