@@ -35,9 +35,6 @@ var phaseTime = flag.Duration("phase", 30*time.Second, "the duration of each ove
 const (
 	busyAccount  = "444455556666"
 	quietAccount = "777788889999"
-
-	// keysPerSecond is many times the rate at which one CPU generates RSA-4096 keys.
-	keysPerSecond = 20
 )
 
 // BenchmarkFairness lets one account overload the server in turn with Decrypt from 50 roles, RSA-4096
@@ -67,12 +64,10 @@ func BenchmarkFairness(b *testing.B) {
 
 				t := prepareTenants(b, kind, program)
 				decrypt, sign, generate := t.busyRequests(b)
-				decryptions := t.capacity(b, decrypt, *connections)
-				signatures := t.capacity(b, sign, 2) // more could be throttled
 
-				t.overload(b, "Decrypt from 50 roles", decrypt, 2*decryptions)
-				t.overload(b, "RSA-4096 signatures", sign, 4*signatures)
-				t.overload(b, "RSA-4096 key generation", generate, keysPerSecond)
+				t.overload(b, "Decrypt from 50 roles", decrypt(), 20)
+				t.overload(b, "RSA-4096 signatures", sign(), 5)
+				t.overload(b, "RSA-4096 key generation", generate(), 2)
 				b.ReportMetric(0, "ns/op") // the duration is fixed
 			})
 		}
@@ -190,23 +185,10 @@ func (t *tenants) busyRequests(b *testing.B) (decrypt, sign, generate func() [][
 	return decrypt, sign, generate
 }
 
-// capacity returns how many of the requests the server completes and indexes per second.
-func (t *tenants) capacity(b *testing.B, requests func() [][]byte, connections int) (best float64) {
-	load := must.Get(Dial(b.Context(), &tls.Dialer{Config: t.tls}, t.address, requests(), connections))
-	defer load.Close()
-
-	for range 2 { // a cold or disturbed measurement would flatter the result
-		began := time.Now()
-		result := must.Get(load.Run(2 * time.Second))
-		newestEvent(b, t.busy)
-		best = max(best, float64(result.Calls)/time.Since(began).Seconds())
-	}
-	return best
-}
-
-// overload runs one phase, and prints its figures.
-func (t *tenants) overload(b *testing.B, name string, requests func() [][]byte, perSecond float64) {
-	signed := requests()
+// overload runs one phase, and prints its figures. Each busy application has some threads that call
+// without a pause. Starting calls at a fixed rate would overload this process, and delay the quiet
+// account's calls before they are sent.
+func (t *tenants) overload(b *testing.B, name string, signed [][]byte, threads int) {
 	var apps []*application
 	for n := range *applications {
 		apps = append(apps, newApplication(t.address, t.tls, signed[n%len(signed)]))
@@ -218,7 +200,9 @@ func (t *tenants) overload(b *testing.B, name string, requests func() [][]byte, 
 	quiet := make([]samples, len(t.quiet))
 
 	var all sync.WaitGroup
-	all.Go(func() { busy.generate(start, end, perSecond, func(n int) error { return apps[n%len(apps)].call() }) })
+	for _, app := range slices.Repeat(apps, threads) {
+		all.Go(func() { busy.repeat(end, app.call) })
+	}
 	for n, q := range t.quiet {
 		all.Go(func() { quiet[n].generate(start, end, q.perSecond, func(int) error { return q.call() }) })
 	}
@@ -233,7 +217,7 @@ func (t *tenants) overload(b *testing.B, name string, requests func() [][]byte, 
 		throttled += app.attempts.throttled
 	}
 
-	fmt.Printf("%s: %s, %.0f calls/s\n", b.Name(), name, perSecond)
+	fmt.Printf("%s: %s, %d threads\n", b.Name(), name, threads*len(apps))
 	fmt.Printf("  %-28s %s; %d attempts throttled\n", "busy account", busy.summary(), throttled)
 	for n, q := range t.quiet {
 		fmt.Printf("  %-28s %s\n", "quiet: "+q.name, quiet[n].summary())
@@ -245,6 +229,18 @@ func (t *tenants) overload(b *testing.B, name string, requests func() [][]byte, 
 		}
 	}
 	fmt.Printf("  %-28s %s\n", "doctor", doctor)
+}
+
+// repeat makes one call after another.
+func (s *samples) repeat(until time.Time, call func() error) {
+	for began := time.Now(); began.Before(until); began = time.Now() {
+		err := call()
+		took := time.Since(began)
+
+		s.mu.Lock()
+		s.all = append(s.all, sample{due: began, took: took, err: err})
+		s.mu.Unlock()
+	}
 }
 
 func (t *tenants) runDoctor(ctx context.Context) string {
