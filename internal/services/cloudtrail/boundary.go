@@ -18,62 +18,63 @@ import (
 // The boundary is signed before anything is pruned, and only moves forwards. It is separate from
 // Early, because log files stay.
 
-// boundarySetting has the boundary as a signedSetting.
+// boundarySetting has the boundary as a signedSetting with expiries.
 const boundarySetting = "trail expired before"
 
 // boundaryStep is how far the boundary moves at once. It follows the events instead of the clock,
 // so that a few days with a wrong date do not move it into the future.
 const boundaryStep = time.Hour
 
-// readBoundary returns zero if there is none.
-func readBoundary(ctx context.Context, settings Settings, keys []PublicKey) (time.Time, error) {
+// readExpiries returns nil if there is no boundary.
+func readExpiries(ctx context.Context, settings Settings, keys []PublicKey) (expiries, error) {
 	text, err := settings.Setting(ctx, boundarySetting)
 	if errors.Is(err, fault.ErrNotFound) {
-		return time.Time{}, nil
+		return nil, nil
 	}
 	if err != nil {
-		return time.Time{}, err
+		return nil, err
 	}
 
-	var boundary time.Time
-	key, err := verifySetting(keys, boundarySetting, text, &boundary)
-	if err != nil || key.Retired && boundary.After(key.To) {
-		return time.Time{}, errBadSignature
+	var all expiries
+	key, err := verifySetting(keys, boundarySetting, text, &all)
+	if err != nil || key.Retired && all.boundary().After(key.To) {
+		return nil, errBadSignature
 	}
-	return boundary, nil
+	return all, nil
 }
 
-// boundary treats a forged or corrupted setting as absent. Verify reports it.
-func (s *Service) boundary(ctx context.Context, settings Settings) (time.Time, error) {
+// expiries treats a forged or corrupted setting as absent. Verify reports it.
+func (s *Service) expiries(ctx context.Context, settings Settings) (expiries, error) {
 	keys, err := ProvenKeys(ctx, settings, s.config.Sealer)
 	if err != nil {
-		return time.Time{}, err
+		return nil, err
 	}
 
-	boundary, err := readBoundary(ctx, settings, keys)
+	all, err := readExpiries(ctx, settings, keys)
 	if errors.Is(err, errBadSignature) {
 		err = nil
 	}
-	return boundary, fault.UnlessNoProof(err)
+	return all, fault.UnlessNoProof(err)
 }
 
 // claimedBoundary does not verify the signature. It is for callers that only become more cautious.
-func (s *Service) claimedBoundary(ctx context.Context) (boundary time.Time, err error) {
+func (s *Service) claimedBoundary(ctx context.Context) (time.Time, error) {
 	text, err := s.config.Store.Setting(ctx, boundarySetting)
 	if errors.Is(err, fault.ErrNotFound) {
-		return boundary, nil
+		return time.Time{}, nil
 	}
 
-	_, _ = decodeSetting(text, &boundary) // Verify reports it
-	return boundary, err
+	var all expiries
+	_, _ = decodeSetting(text, &all) // Verify reports it
+	return all.boundary(), err
 }
 
-func (s *Service) raiseBoundary(ctx context.Context, tx WritableSettings, to time.Time) error {
-	current, err := s.boundary(ctx, tx)
-	if err != nil || !to.After(current) {
+func (s *Service) addExpiry(ctx context.Context, tx WritableSettings, next expiry) error {
+	current, err := s.expiries(ctx, tx)
+	if err != nil {
 		return err
 	}
-	return s.putSigned(ctx, tx, boundarySetting, to.UTC())
+	return s.putSigned(ctx, tx, boundarySetting, current.with(next))
 }
 
 // precedes reports whether all events of a log file, or of a digest's log files, are before a time.
@@ -90,8 +91,12 @@ func (s *Service) NoteMissing(ctx context.Context, before time.Time) error {
 		return err
 	}
 
+	missing, err := s.newExpiry(ctx, before)
+	if err != nil {
+		return err
+	}
 	return s.config.Store.ChangeSettings(ctx, nil, func(tx WritableSettings) error {
-		return s.raiseBoundary(ctx, tx, before)
+		return s.addExpiry(ctx, tx, missing)
 	})
 }
 
@@ -101,7 +106,10 @@ func (l Limits) cutoff(now time.Time) time.Time { return now.Add(-l.Period()).Tr
 // pruneEarly is prune for Limits.Days. It either deletes segments or moves the boundary.
 func (s *Service) pruneEarly(ctx context.Context) (more bool, err error) {
 	limits, err := s.limitsForPruning(ctx)
-	if err != nil || limits.Period() >= Retention {
+	if err != nil {
+		return false, err
+	}
+	if upgraded, err := s.upgradeBoundary(ctx); !upgraded || limits.Period() >= Retention {
 		return false, err
 	}
 	if allowed, err := s.mayPruneEarly(ctx, limits); !allowed {
@@ -120,12 +128,19 @@ func (s *Service) pruneEarly(ctx context.Context) (more bool, err error) {
 		return false, nil
 	}
 
-	boundary, err := s.boundary(ctx, s.config.Store)
+	expired, err := s.expiries(ctx, s.config.Store)
 	if err != nil {
 		return false, err
 	}
+	boundary := expired.boundary()
+	before := earlier(boundary, cutoff)
+
 	more, err = s.pruneSome(ctx, func() ([]*Segment, error) {
-		return archived(earlier(boundary, cutoff), pruneAtOnce)
+		old, err := archived(before, pruneAtOnce)
+		if err == nil {
+			expired, err = s.expire(ctx, expired, old, before)
+		}
+		return old, err
 	})
 	if more || err != nil || !boundary.Before(cutoff) {
 		return more, err
@@ -136,7 +151,7 @@ func (s *Service) pruneEarly(ctx context.Context) (more bool, err error) {
 		if current, err := s.readLimits(ctx, tx); err != nil || !current.Changed.Equal(limits.Changed) {
 			return err // an operator may just have raised the limit
 		}
-		return s.raiseBoundary(ctx, tx, next)
+		return s.addExpiry(ctx, tx, expiry{Before: next})
 	})
 }
 

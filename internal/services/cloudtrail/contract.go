@@ -102,6 +102,8 @@ type Store interface {
 	Undigested(ctx context.Context) ([]Undigested, error)
 	// Accounts lists the accounts that have files, sorted.
 	Accounts(ctx context.Context) ([]string, error)
+	// File returns the file with a number, or fault.ErrNotFound.
+	File(ctx context.Context, seq int64) (*File, error)
 	// Files calls yield with all files whose number is greater than after, oldest first.
 	Files(ctx context.Context, after int64, yield func(*File) error) error
 	WritableSettings

@@ -51,9 +51,13 @@ func (s *Service) copyFiles(ctx context.Context) error {
 			return nil
 		}
 		there, err := s.has(f)
-		if !there && f.precedes(v.boundary) {
+		if there || err != nil {
+			return err
+		}
+		expired, err := s.isCovered(ctx, v.expired, f)
+		if expired {
 			elsewhere++
-		} else if !there {
+		} else {
 			missing = append(missing, f)
 		}
 		return err
@@ -69,7 +73,7 @@ func (s *Service) copyFiles(ctx context.Context) error {
 	if elsewhere > 0 {
 		s.config.Log.Warn("this node lacks audit log files whose events have left the database: "+
 			"copy them from another node or from your archive",
-			"files", elsewhere, "before", v.boundary)
+			"files", elsewhere, "before", v.expired.boundary())
 	}
 	s.copied, s.compared = complete, now
 	if s.delivered.After(before) { // by another node

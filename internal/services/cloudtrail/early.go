@@ -91,7 +91,7 @@ func (s *Service) removeFiles(ctx context.Context, e Early) error {
 	return errors.Join(err, s.removePaths(paths))
 }
 
-// readEarly sets v.early and v.boundary. A setting that no key proves is a finding.
+// readEarly sets v.early and v.expired. A setting that no key proves is a finding.
 func (v *verifier) readEarly(ctx context.Context) error {
 	if err := v.readBoundary(ctx); err != nil {
 		return err

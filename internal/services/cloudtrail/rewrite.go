@@ -41,14 +41,18 @@ func (s *Service) Rewrite(ctx context.Context) (missing int, err error) {
 		if !f.Written { // the next delivery writes it
 			return nil
 		}
-		pruned, empty, err := s.rewriteLog(ctx, f, v)
+		covered, err := s.isCovered(ctx, v.expired, f)
+		if err != nil {
+			return err
+		}
+		pruned, empty, err := s.rewriteLog(ctx, f, covered || v.early.covers(f))
 		switch {
 		case empty: // its segments were removed before it was written
 		case !pruned:
 			if kept.IsZero() || f.Newest.Before(kept) {
 				kept = f.Newest
 			}
-		case !kept.IsZero() && f.Oldest.After(kept) && !f.Newest.Before(v.boundary): // pruning and backups drop the oldest events first, so someone has deleted these
+		case !kept.IsZero() && f.Oldest.After(kept) && !covered: // pruning and backups drop the oldest events first, so someone has deleted these
 			return errOtherContent
 		default:
 			r.Until = max(r.Until, f.Digest)
@@ -74,8 +78,9 @@ func (s *Service) Rewrite(ctx context.Context) (missing int, err error) {
 	return missing, s.finishRemoval(ctx, &r)
 }
 
-// rewriteLog writes a log file again, unless some of its events were pruned.
-func (s *Service) rewriteLog(ctx context.Context, f *File, v *verifier) (pruned, empty bool, err error) {
+// rewriteLog writes a log file again, unless some of its events were pruned. excused is set if a signed
+// record says that they may be gone.
+func (s *Service) rewriteLog(ctx context.Context, f *File, excused bool) (pruned, empty bool, err error) {
 	same, some, err := compareLog(ctx, s.config.Store, *f)
 	if errors.Is(err, errSegment) {
 		err = errors.Join(errOtherContent, err)
@@ -83,8 +88,8 @@ func (s *Service) rewriteLog(ctx context.Context, f *File, v *verifier) (pruned,
 	if err != nil {
 		return false, false, err
 	}
-	expired := f.Oldest.Before(s.config.Now().Add(-Retention)) || f.Newest.Before(v.boundary)
-	if mayBePruned := !some || expired || v.early.covers(f); !same && mayBePruned {
+	expired := f.Oldest.Before(s.config.Now().Add(-Retention))
+	if mayBePruned := !some || expired || excused; !same && mayBePruned {
 		return true, false, nil
 	}
 	return false, !some, s.writeFile(ctx, f)
@@ -101,10 +106,21 @@ func (s *Service) NoteAbsentFiles(ctx context.Context) error {
 		return err
 	}
 
+	v, _ := s.verifier(ctx) // signing the record reports the error
+
 	r := Removed{Restored: true}
 	err = s.config.Store.Files(ctx, 0, func(f *File) error {
+		gone := f.precedes(since)
+		if gone && f.precedes(v.expired.boundary()) { // it may be newer than a boundary in the future
+			covered, err := s.isCovered(ctx, v.expired, f)
+			if err != nil {
+				return err
+			}
+			gone = covered || v.early.covers(f) || f.precedes(s.config.Now().Add(-Retention))
+		}
+
 		switch {
-		case !f.precedes(since):
+		case !gone:
 		case f.Kind == Digest: // it may list no file
 			r.Until = max(r.Until, f.Seq)
 		default:

@@ -92,6 +92,8 @@ type Service struct {
 	witness  limitsWitness
 	verified atomic.Pointer[verifiedLimits]
 
+	boundaryUpgraded atomic.Bool
+
 	maxSearched int // events for a page of Find
 
 	packing    sync.Mutex              // held while events are packed

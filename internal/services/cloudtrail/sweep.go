@@ -51,8 +51,8 @@ func (s *Service) sweep(ctx context.Context) error {
 		return err
 	}
 
-	boundary, err := s.boundary(ctx, s.config.Store)
-	if err != nil || DayOf(later(s.config.Horizon(ctx).Add(-Retention), boundary)) <= day {
+	expired, err := s.expiries(ctx, s.config.Store)
+	if err != nil || DayOf(later(s.config.Horizon(ctx).Add(-Retention), expired.boundary())) <= day {
 		return err
 	}
 	return s.config.Store.Sweep(ctx, day)

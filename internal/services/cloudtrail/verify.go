@@ -106,7 +106,7 @@ type verifier struct {
 	early     Early // see earlySetting
 	mayRemove bool  // the present key has signed early; a retired one may be stolen
 
-	boundary time.Time // see boundarySetting
+	expired expiries // see boundarySetting
 }
 
 // chained is a digest file. file is nil if it could not be read.

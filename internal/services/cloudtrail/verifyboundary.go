@@ -33,7 +33,7 @@ func (v *verifier) spanOf(f *File) eventSpan {
 }
 
 func (v *verifier) readBoundary(ctx context.Context) (err error) {
-	v.boundary, err = readBoundary(ctx, v.Store, v.Keys)
+	v.expired, err = readExpiries(ctx, v.Store, v.Keys)
 	if errors.Is(err, errBadSignature) {
 		v.addFinding("", "forged or corrupted: the setting %q has no valid signature; "+
 			"keyward admin records check prints the repair", boundarySetting)
@@ -45,8 +45,27 @@ func (v *verifier) readBoundary(ctx context.Context) (err error) {
 // forgiveExpired drops the findings about events that have left the database. Their files must
 // still be intact.
 func (v *verifier) forgiveExpired() {
-	v.report.ExpiredBefore = v.boundary
+	v.report.ExpiredBefore = v.expired.boundary()
+
+	digests := map[int64]*File{}
+	for _, f := range v.known {
+		if f.Kind == Digest {
+			digests[f.Seq] = f
+		}
+	}
+
 	v.report.Findings = slices.DeleteFunc(v.report.Findings, func(f Finding) bool {
-		return f.What == otherEvents && v.spanOf(v.known[f.Path]).newest.Before(v.boundary)
+		return f.What == otherEvents && v.hasExpired(v.known[f.Path], digests)
 	})
+}
+
+// hasExpired prefers the signed facts about a log file to those in the database.
+func (v *verifier) hasExpired(f *File, digests map[int64]*File) bool {
+	span := v.spanOf(f)
+
+	digest := digests[f.Digest]
+	if _, scope, end, signed := readPath(span.digest); signed {
+		digest = &File{Scope: scope, End: end}
+	}
+	return v.expired.cover(&File{Kind: Log, Path: f.Path, Newest: span.newest}, digest)
 }

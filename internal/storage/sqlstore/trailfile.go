@@ -137,6 +137,15 @@ func scanFile(row scanner) (*cloudtrail.File, error) {
 	return &f, err
 }
 
+// File implements cloudtrail.Store.
+func (t Trail) File(ctx context.Context, seq int64) (*cloudtrail.File, error) {
+	f, err := scanFile(t.read.QueryRowContext(ctx, selectFile+`WHERE seq = ?`, seq))
+	if err != nil {
+		return nil, asNotFound(err)
+	}
+	return f, nil
+}
+
 // Planned implements cloudtrail.Store.
 func (t Trail) Planned(ctx context.Context) ([]*cloudtrail.File, error) {
 	return queryAll(ctx, t.read, scanFile, selectFile+`WHERE written = 0 ORDER BY seq`)
