@@ -27,6 +27,7 @@ var rareSettings = []string{
 	"closed", "enclave roots", "endpoint acme", "endpoint authority", "endpoint generation", "known secrets",
 	"lost changes", "lost uses", "organization", "replaced secrets", "restore", "trail inherited",
 	"trail removed before", "trail retired keys", "trail retention", "trail expired before", "trail absent files",
+	"trail exporters",
 }
 
 var (

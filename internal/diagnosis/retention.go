@@ -72,6 +72,9 @@ type RetentionFacts struct {
 	Ignored     string // why the stored limits do not apply, or ""
 	HasNodes    bool
 
+	Exporters         []cloudtrail.Exporter
+	WaitsForExporters bool // see cloudtrail.WaitsForExporters
+
 	Oldest time.Time // of the events in the database, or zero
 	Now    time.Time // by the installation's clock, like the other times
 }
@@ -108,7 +111,8 @@ func (f RetentionFacts) StopGrowth() string {
 	return retentionCommand(flags...)
 }
 
-// ExamineRetention checks that the limits apply, and that the last backup restores in time.
+// ExamineRetention checks that the limits apply, that exporters keep up, and that the last backup
+// restores in time.
 func ExamineRetention(f RetentionFacts, last *LastFile) (all []Check) {
 	if f.Ignored != "" {
 		all = append(all, atRisk(CheckRetention,
@@ -121,6 +125,7 @@ func ExamineRetention(f RetentionFacts, last *LastFile) (all []Check) {
 			}))
 	}
 
+	all = append(all, f.checkExportLag()...)
 	if last != nil {
 		all = append(all, f.checkRestoreTime(last)...)
 	}

@@ -235,6 +235,10 @@ type Trail interface {
 	// Begin returns the first page of the stream of records, and Continue the page after a position.
 	Begin(ctx context.Context, since *time.Time) (cloudtrail.Page, error)
 	Continue(ctx context.Context, position string) (cloudtrail.Page, error)
+	// These three manage the progress of the stream's readers.
+	Exporters(ctx context.Context) ([]cloudtrail.Exporter, error)
+	NoteExporter(ctx context.Context, e cloudtrail.Exporter) error
+	ForgetExporter(ctx context.Context, event *audit.Event, name string) error
 	// History returns the changes of resources.
 	History(ctx context.Context, h cloudtrail.History) (all []types.Event, token string, err error)
 	// CompleteSince returns the time since which History and the counts of uses have all events.
@@ -315,7 +319,8 @@ func (g *Groups) table() []operation.Row {
 		inAccount(operation.Write("PutIssuerAuthorities", g.People.putIssuerAuthorities, "ProviderId").WithResources(g.People.onIssuer)),
 		inAccount(operation.Read("CheckIssuer", g.People.checkIssuer, "ProviderId").WithResources(g.People.onIssuer)),
 		operation.Write("DeliverTrail", g.Trail.deliverTrail),
-		operation.Read("ReadTrail", g.Trail.readTrail, "Position", "Since", "WaitSeconds", "Paused"),
+		operation.Read("ReadTrail", g.Trail.readTrail, "Position", "Since", "WaitSeconds", "Paused", "Exporter"),
+		operation.Write("ForgetTrailExporter", g.Trail.forgetTrailExporter, "Exporter"),
 		operation.Read("GetTrailRetention", g.Installation.getTrailRetention),
 		operation.Write("PutTrailRetention", g.Installation.putTrailRetention, "Days", "BackupBytes", "WithoutLogFiles"),
 		whileClosed(operation.Write("BeginBackup", g.Installation.beginBackup, "Close", "FileId", "DamagedKeys")),

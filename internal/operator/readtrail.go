@@ -21,6 +21,8 @@ type ReadTrailInput struct {
 	Since       *time.Time // where a stream begins; 1970 or earlier for the oldest record
 	WaitSeconds *int64     // how long a call with a position may wait for records
 	Paused      *string    // why the exporter has paused; empty when it resumes
+	// Exporter is the name of a caller that saves its position. It confirms the records before Position.
+	Exporter *string
 }
 
 // MaxPauseReason is the maximum length of ReadTrailInput.Paused.
@@ -53,6 +55,7 @@ func (s *TrailService) readTrail(ctx context.Context, c *operation.Call, in *Rea
 	if err != nil {
 		return nil, err
 	}
+	s.noteExporter(ctx, in, page)
 	s.SelfChecks.NoteEventsRead()
 	if in.Paused != nil {
 		s.SelfChecks.NoteExportPaused(*in.Paused)

@@ -33,6 +33,8 @@ type GetTrailRetentionOutput struct {
 	LogFileDays    *int64 // --trail-days, or 0; nil unless the responding process writes log files
 	KeptBackups    *int64 // --keep of the last backup that had one
 
+	Exporters []TrailExporter
+
 	Daily *DailyEvents // nil if it could not be measured
 }
 
@@ -84,6 +86,12 @@ func (s *InstallationService) getTrailRetention(
 	out.LosesEvents = limits.AcceptsLoss(extent)
 	if days, known := s.Trail.FileDays(); known {
 		out.LogFileDays = new(int64(days))
+	}
+
+	exporters, _ := s.Trail.Exporters(ctx) // the doctor reports a corrupted list
+	out.Exporters = []TrailExporter{}
+	for _, e := range exporters {
+		out.Exporters = append(out.Exporters, TrailExporter{Name: e.Name, ExportedUntil: e.Time})
 	}
 
 	files, _ := s.Backups.Files(ctx) // the doctor reports a corrupted list
@@ -149,7 +157,11 @@ func (s *DoctorService) retentionFacts(ctx context.Context) diagnosis.RetentionF
 	facts.BackupLimit = limits.BackupSize
 	facts.Changed = limits.Changed
 
-	extent, _, _ := trail.Extent(ctx)
+	extent, writesFiles, _ := trail.Extent(ctx)
 	facts.Oldest = extent.Oldest
+
+	fileDays, _ := trail.FileDays()
+	facts.WaitsForExporters = cloudtrail.WaitsForExporters(limits.Days, writesFiles, fileDays)
+	facts.Exporters, _ = trail.Exporters(ctx)
 	return facts
 }

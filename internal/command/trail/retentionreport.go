@@ -3,6 +3,7 @@ package trail
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -26,6 +27,11 @@ func (r retention) isShortened() bool { return r.Days < int64(cloudtrail.MaxDays
 // isHeldBack reports whether events wait for log files that no process writes.
 func (r retention) isHeldBack() bool { return r.isShortened() && !r.WritesLogFiles && !r.LosesEvents }
 
+// waitsForExporters reports whether unread events stay for longer than Days.
+func (r retention) waitsForExporters() bool {
+	return r.isShortened() && cloudtrail.WaitsForExporters(int(r.Days), r.WritesLogFiles, int(aws.ToInt64(r.LogFileDays)))
+}
+
 // losses describes what r gives up, compared with the current limits.
 func (r retention) losses(current retention) (all []string) {
 	elsewhere := "Older events stay in the log files."
@@ -42,6 +48,17 @@ func (r retention) losses(current retention) (all []string) {
 				terminal.Minute(*r.OldestEvent), terminal.Minute(cutoff)))
 		}
 		all = append(all, elsewhere)
+
+		if r.waitsForExporters() && len(r.Exporters) > 0 {
+			all = append(all, fmt.Sprintf("Events that an exporter has yet to read stay for up to %d days.", cloudtrail.MaxDays))
+		}
+	}
+
+	for _, e := range current.Exporters {
+		if !slices.Contains(r.Exporters, e) {
+			all = append(all, fmt.Sprintf("The exporter %s has not read the events since %s. They will expire like all others.",
+				terminal.Visible(e.Name), terminal.Minute(e.ExportedUntil)))
+		}
 	}
 
 	if r.BackupBytes != 0 && (current.BackupBytes == 0 || r.BackupBytes < current.BackupBytes) {
@@ -97,6 +114,13 @@ func (r retention) print(env target.Env) error {
 	row("log files", r.describeFileDays())
 	row("backups", r.describeBackupLimit())
 
+	if len(r.Exporters) > 0 {
+		text.WriteString("\nExporters have read the events until\n")
+	}
+	for _, e := range r.Exporters {
+		_, _ = fmt.Fprintf(&text, "  %s  %s\n", terminal.Minute(e.ExportedUntil), terminal.Visible(e.Name))
+	}
+
 	if r.Daily == nil {
 		text.WriteString("\nThe request rate could not be measured. See the server log for the cause.\n")
 	} else {
@@ -123,6 +147,9 @@ func (r retention) print(env target.Env) error {
 
 func (r retention) describeDays() string {
 	text := fmt.Sprintf("for %d days", r.Days)
+	if r.waitsForExporters() && len(r.Exporters) > 0 {
+		text += fmt.Sprintf(", or up to %d until they are exported", cloudtrail.MaxDays)
+	}
 	if r.OldestEvent != nil {
 		text += "; the oldest is from " + terminal.Minute(*r.OldestEvent)
 	}

@@ -6,6 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -24,6 +27,7 @@ import (
 // trailFollow is `keyward admin trail follow`.
 type trailFollow struct {
 	Position string `help:"Save the read position in this file, and resume from it after a restart." absent:"not saved" placeholder:"FILE"`
+	Name     string `help:"The name under which the server tracks this exporter's progress. Requires --position." absent:"the host name and the position file's path" placeholder:"NAME"`
 	Start    string `help:"Where to start reading if no position has been saved: now, oldest, or a time such as 2026-01-02T15:04:05Z." default:"now" placeholder:"WHERE"`
 	Once     bool   `help:"Exit after the newest event, or at the first error."`
 	AsOwner  bool   `help:"Authenticate with a seal (such as the key file that unlocks the root key) instead of an access key. You must run the command as the operating system user that runs the server."`
@@ -69,6 +73,9 @@ func (c *trailFollow) Run(ctx context.Context, env target.Env) (err error) {
 		return cli.Hinted(errors.New("--database is only used to authenticate with a seal"), "add --as-owner")
 	}
 	f := follower{trailFollow: c, env: env, patience: mostPatience}
+	if f.exporter, err = c.exporterName(); err != nil {
+		return err
+	}
 	if err := f.start(ctx); err != nil {
 		return err
 	}
@@ -138,12 +145,33 @@ func (c *trailFollow) since() (*time.Time, error) {
 	return &t, nil
 }
 
+// exporterName returns ReadTrailInput.Exporter. No event needs to wait for a reader that cannot resume.
+func (c *trailFollow) exporterName() (*string, error) {
+	switch {
+	case c.Position == "" && c.Name != "":
+		return nil, cli.Hinted(errors.New("--name is only used by an exporter that saves its position"),
+			"add --position FILE")
+	case c.Position == "":
+		return nil, nil
+	case c.Name != "":
+		return &c.Name, nil
+	}
+
+	host, hostErr := os.Hostname()
+	path, pathErr := filepath.Abs(c.Position)
+	if err := errors.Join(hostErr, pathErr); err != nil {
+		return nil, cli.Hinted(fmt.Errorf("choosing the exporter's name: %w", err), "specify one with --name NAME")
+	}
+	return new(strings.ToValidUTF8(host+":"+path, "?")), nil
+}
+
 // follower is a running trailFollow.
 type follower struct {
 	*trailFollow
 	env        target.Env
 	connection *target.Connection
 	owner      *installation.OwnerCredentials // for --as-owner
+	exporter   *string                        // nil without --position
 	answered   bool                           // a call has succeeded
 	patience   time.Duration                  // for the next answer
 }
@@ -167,8 +195,11 @@ func (f *follower) follow(ctx context.Context, out *checkpoint.Writer, since *ti
 		switch {
 		case ctx.Err() != nil:
 			return nil
-		case err != nil, f.Once && !*page.More:
+		case err != nil:
 			return err
+		case f.Once && !*page.More:
+			f.confirm(ctx, page.Position)
+			return nil
 		case *page.More || operator.HasNews(page.Records):
 			news = time.Now()
 		}
@@ -176,6 +207,16 @@ func (f *follower) follow(ctx context.Context, out *checkpoint.Writer, since *ti
 		if !*page.More && !delay.Sleep(ctx, followEvery-time.Since(began)) {
 			return nil
 		}
+	}
+}
+
+// confirm tells the server that the last page is saved. The next run would do that too.
+func (f *follower) confirm(ctx context.Context, position *string) {
+	if f.exporter == nil {
+		return
+	}
+	if _, err := f.call(ctx, operator.ReadTrailInput{Position: position}, 0); err != nil {
+		f.note("warning: the events are exported, but reporting that to the server failed: " + err.Error())
 	}
 }
 
@@ -225,6 +266,7 @@ func (f *follower) call(ctx context.Context, in operator.ReadTrailInput, wait ti
 	ctx, cancel := context.WithDeadline(ctx, due.Add(f.patience))
 	defer cancel()
 	var page operator.ReadTrailOutput
+	in.Exporter = f.exporter
 	in.WaitSeconds = aws.Int64(int64(wait.Seconds()))
 	err := f.connection.Call(ctx, "ReadTrail", &in, &page)
 	if err == nil && !f.Once {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -22,7 +23,10 @@ import (
 type trailRetention struct {
 	Days      *retentionDays `help:"Remove events from the database after this many days, from 2 to 90. Log files stay." placeholder:"N"`
 	InBackups *backupLimit   `help:"Save only the newest events that fit into this size, such as 2GB, in each backup. \"all\" removes the limit." placeholder:"SIZE"`
-	Yes       bool           `help:"Do not ask for confirmation."`
+
+	ForgetExporter string `help:"Stop keeping events for an exporter that will not run again, and stop warning about it." placeholder:"NAME"`
+
+	Yes bool `help:"Do not ask for confirmation."`
 	cli.JSONFlag
 	target.InstallationFlags
 }
@@ -63,7 +67,9 @@ func (l *backupLimit) UnmarshalText(text []byte) error {
 	return nil
 }
 
-func (c *trailRetention) changes() bool { return c.Days != nil || c.InBackups != nil }
+func (c *trailRetention) setsLimits() bool { return c.Days != nil || c.InBackups != nil }
+
+func (c *trailRetention) changes() bool { return c.setsLimits() || c.ForgetExporter != "" }
 
 // Needs implements target.Command.
 func (c *trailRetention) Needs() target.Needs { return target.Needs{Destructive: c.changes()} }
@@ -90,13 +96,27 @@ func (c *trailRetention) Run(ctx context.Context, env target.Env) error {
 		return current.print(env)
 	}
 
-	if current.Ignored != nil && (c.Days == nil || c.InBackups == nil) {
+	if c.ForgetExporter != "" && !slices.ContainsFunc(current.Exporters, c.forgets) {
+		return cli.Hinted(fmt.Errorf("no exporter has the name %q", c.ForgetExporter),
+			"list the exporters with keyward admin trail retention")
+	}
+	if current.Ignored != nil && c.setsLimits() && (c.Days == nil || c.InBackups == nil) {
 		return cli.Hinted(errors.New(*current.Ignored), "set both limits again, with --days N and --in-backups SIZE")
 	}
 
 	planned := c.applyTo(current)
 	if err := c.confirm(ctx, env, planned.losses(current)); err != nil {
 		return err
+	}
+
+	if c.ForgetExporter != "" {
+		forget := &operator.ForgetTrailExporterInput{Exporter: &c.ForgetExporter}
+		if err := conn.Perform(ctx, "forgetting the exporter", "ForgetTrailExporter", forget, nil); err != nil {
+			return err
+		}
+	}
+	if !c.setsLimits() {
+		return planned.print(env)
 	}
 
 	change := &operator.PutTrailRetentionInput{
@@ -110,10 +130,15 @@ func (c *trailRetention) Run(ctx context.Context, env target.Env) error {
 	return planned.print(env)
 }
 
-func (c *trailRetention) applyTo(r retention) retention {
-	r.Ignored = nil
-	r.ChangedTime = &r.Time
+func (c *trailRetention) forgets(e operator.TrailExporter) bool { return e.Name == c.ForgetExporter }
 
+func (c *trailRetention) applyTo(r retention) retention {
+	r.Exporters = slices.DeleteFunc(slices.Clone(r.Exporters), c.forgets)
+
+	if c.setsLimits() {
+		r.Ignored = nil
+		r.ChangedTime = &r.Time
+	}
 	if c.InBackups != nil {
 		r.BackupBytes = int64(*c.InBackups)
 	}

@@ -43,10 +43,12 @@ func TestLossesOfAChange(t *testing.T) {
 		"no log files, 90 days":   {days(90), true, ""},
 		"smaller backups":         {change: size(1e9), want: "newest 1 GB"},
 		"larger backups":          {change: size(5e9)},
+		"a forgotten exporter":    {change: trailRetention{ForgetExporter: "siem"}, want: "siem has not read"},
 		"unlimited backups":       {change: size(0)},
 	} {
 		current := retention{operator.GetTrailRetentionOutput{
 			Days: 30, BackupBytes: 2e9, WritesLogFiles: !c.withoutFiles, Time: now, OldestEvent: new(now.AddDate(0, 0, -20)),
+			Exporters: []operator.TrailExporter{{Name: "siem", ExportedUntil: now}},
 		}}
 
 		got := strings.Join(c.change.applyTo(current).losses(current), " ")

@@ -117,7 +117,11 @@ func (s *Service) pruneEarly(ctx context.Context) (more bool, err error) {
 	}
 
 	archived := func(before time.Time, limit int) ([]*Segment, error) {
-		return s.config.Store.Archived(ctx, before, s.config.Dir == "", limit)
+		old, err := s.config.Store.Archived(ctx, before, s.config.Dir == "", limit)
+		if err != nil {
+			return nil, err
+		}
+		return s.withoutUnread(ctx, limits, old)
 	}
 	oldest, err := archived(limits.cutoff(s.config.Now()), 1)
 	if err != nil || len(oldest) == 0 {

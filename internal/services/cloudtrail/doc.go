@@ -13,7 +13,8 @@
 // already written. Instead, it keeps the order of the records in each file. The time in event IDs replaces an index of them, which would have
 // to grow with each event in a random place.
 //
-// A reader can also follow the records of all accounts as a stream (stream.go). It keeps its own position, so the trail never waits for it.
+// A reader can also follow the records of all accounts as a stream (stream.go). It keeps its own position, so requests never wait for it.
+// Events that would otherwise be lost wait for the readers that have a name (exporters.go).
 //
 // Records never change once they are stored. Files never change once they are written.
 package cloudtrail

@@ -37,6 +37,7 @@ const (
 type Page struct {
 	Records  []string
 	Notices  []string // about missing events
+	Start    Progress // before the records
 	Position string   // after the records
 	More     bool     // further records can be read at once
 }
@@ -101,6 +102,9 @@ func (s *Service) page(ctx context.Context, at cursor, read func(*pageReader) er
 		}
 		return err
 	})
+	if len(r.Records) == 0 {
+		r.Start.Time = s.config.Now().UTC()
+	}
 	r.Position, r.More = r.at.String(), r.More || unpacked
 	return r.Page, err
 }
@@ -152,6 +156,7 @@ func (r *pageReader) begin(since *time.Time) (err error) {
 
 // fill adds the records of parts that follow the cursor, and moves it.
 func (r *pageReader) fill(parts []part) error {
+	r.Start.Part = r.at.part
 	for _, p := range parts {
 		if r.size >= pageBytes {
 			r.More = true
@@ -239,6 +244,9 @@ func (r *pageReader) add(p part) error {
 		r.at.read, r.at.record = int64(p.count), 0
 	}
 	for ; r.at.read < int64(len(all)) && r.size < pageBytes; r.at.read++ {
+		if len(r.Records) == 0 {
+			r.Start.Time = time.UnixMilli(all[r.at.read].ms).UTC()
+		}
 		record := all[r.at.read].record
 		r.Records, r.size = append(r.Records, string(record)), r.size+len(record)
 	}

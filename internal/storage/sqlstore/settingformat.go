@@ -24,6 +24,7 @@ var settingFormats = map[string]func([]byte) bool{
 	"trail inherited":      isJSON[int64],
 	"trail removed before": isJSON[struct{}],
 
+	cloudtrail.ExportersSetting:  isJSON[[]cloudtrail.Exporter],
 	cloudtrail.PublicKeysSetting: isJSON[[]cloudtrail.PublicKey],
 	knownSecretsSetting:          isTime,
 	lostUsesSetting:              isTime,

@@ -207,6 +207,7 @@ export const actions = [
   "keyward:FindLostKeys",
   "keyward:ForgetBackupFiles",
   "keyward:ForgetMachine",
+  "keyward:ForgetTrailExporter",
   "keyward:GetActivity",
   "keyward:GetCallerPermissions",
   "keyward:GetClock",
