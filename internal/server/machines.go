@@ -34,7 +34,7 @@ func (n *node) openHardware(ctx context.Context) error {
 		return err
 	}
 	if n.config.HSMs == "" {
-		n.fleet = hosts.New(n.data.Node.Hosts(), n.data.DB.CloudHSM(), addressbook.NewShared("", "", nil), n.config.Log, n.showMachines)
+		n.fleet = hosts.New(n.data.Node.Hosts(), n.data.DB.CloudHSM(), addressbook.NewShared("", "", nil, nil), n.config.Log, n.showMachines)
 	} else if err := n.openMachine(ctx, authority); err != nil {
 		return fmt.Errorf("running HSMs in %s: %w", n.config.HSMs, err)
 	}

@@ -31,12 +31,13 @@ func (q *quotas) resource(name string) *int {
 		"custom-key-stores":   &q.stores,
 		"clusters":            &q.hsms.Clusters,
 		"hsms":                &q.hsms.Hsms,
+		"hsm-regions":         &q.hsms.HsmRegions,
 	}[name]
 }
 
 var resourceQuotas = []string{
 	"keys", "aliases-per-key", "grants-per-key", "tags-per-key", "policy-bytes", "on-demand-rotations", "custom-key-stores", "clusters",
-	"hsms",
+	"hsms", "hsm-regions",
 }
 
 func (c *Common) quotas() (q quotas, err error) {

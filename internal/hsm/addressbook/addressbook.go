@@ -87,8 +87,8 @@ func Listen(wanted string) (net.Listener, error) {
 
 func listenOnFirst(wanted string) (net.Listener, error) {
 	colon := strings.LastIndex(wanted, ":")
-	var last error
-	for ports := range strings.SplitSeq(wanted[colon+1:], ",") {
+	last := errors.New("other HSMs have all of them")
+	for ports := range strings.FieldsFuncSeq(wanted[colon+1:], func(r rune) bool { return r == ',' }) {
 		first, end, isRange := strings.Cut(ports, "-")
 		from, err := strconv.Atoi(first)
 		to := from
@@ -106,14 +106,15 @@ func listenOnFirst(wanted string) (net.Listener, error) {
 			last = err
 		}
 	}
-	return nil, fmt.Errorf("no port of %s is free: %w", wanted, last)
+	return nil, fmt.Errorf("no port of %s from %d to %d is free: %w", wanted[:colon], FirstSharedPort, LastSharedPort, last)
 }
 
 // Book has an Entry for each HSM that was started. It may be used concurrently.
 type Book struct {
 	path       string
 	single     bool
-	shared     string // see NewShared
+	shared     string // see NewShared, also for isHere
+	isHere     func(hsmID string) bool
 	supervisor string
 	client     *tls.Certificate
 
@@ -146,10 +147,11 @@ const (
 )
 
 // NewShared returns a book of HSMs that other machines reach at a host's address. Without a path, the book has no file, and all its HSMs run
-// on other machines.
-func NewShared(path, host string, earlier []Entry) *Book {
+// on other machines. An HSM keeps its ports as long as isHere returns true for it.
+func NewShared(path, host string, earlier []Entry, isHere func(hsmID string) bool) *Book {
 	b := New(path, true, earlier)
 	b.shared = host
+	b.isHere = isHere
 	return b
 }
 
@@ -230,17 +232,6 @@ func (b *Book) Wanted(hsmID, ip string, port int) string {
 		return earlier
 	}
 	return net.JoinHostPort(sharedAddress, "0")
-}
-
-// wantedByOthers returns the address for a port that other machines reach.
-func (b *Book) wantedByOthers(hsmID string, port int) string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	host, earlier, err := net.SplitHostPort(b.entries[hsmID].Listens[port])
-	if err != nil || host != b.shared {
-		earlier = strconv.Itoa(FirstSharedPort)
-	}
-	return net.JoinHostPort(b.shared, fmt.Sprintf("%s,%d-%d", earlier, FirstSharedPort, LastSharedPort))
 }
 
 // Put replaces the entry of an HSM.

@@ -54,6 +54,7 @@ type fakeFleet struct {
 	authority *cloudhsm.Authority
 	store     cloudhsm.Store
 	changed   chan struct{}
+	capacity  atomic.Int64 // in HSMs; 0 for no limit
 
 	mu     sync.Mutex
 	health map[string]cloudhsm.Health
@@ -62,6 +63,14 @@ type fakeFleet struct {
 }
 
 func (f *fakeFleet) Admit(string) error { return nil }
+
+func (f *fakeFleet) HasRoom(_ string, clusters []*cloudhsm.Cluster) bool {
+	var hsms int64
+	for _, c := range clusters {
+		hsms += int64(len(c.Hsms))
+	}
+	return f.capacity.Load() == 0 || hsms < f.capacity.Load()
+}
 
 func (f *fakeFleet) Make(_ context.Context, spec cloudhsm.HsmSpec, _ hsmproto.Create, _ *cloudhsm.Backup) (cloudhsm.Hardware, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

@@ -201,6 +201,7 @@ type Store interface {
 type Tx interface {
 	Cluster(scope arn.Scope, id string) (*Cluster, error)
 	Clusters(scope arn.Scope) ([]*Cluster, error)
+	AllClusters() ([]*Cluster, error)
 	// Insert adds a cluster. It returns fault.ErrExists if the id is taken.
 	Insert(*Cluster) error
 	// Update replaces the cluster and increments c.Version. It returns fault.ErrConflict if the stored Version differs.
@@ -314,8 +315,10 @@ type Reach struct {
 // Fleet runs HSMs and forwards requests of the control plane to them. After a crash, all methods may be called again
 // with the same arguments. Calls to an HSM that does not answer end with ctx or after a few seconds.
 type Fleet interface {
-	// Admit returns the reason, for the caller of CreateHsm, why there is no room for another HSM in an Availability Zone, or nil.
+	// Admit returns the reason, for the caller of CreateHsm, why an Availability Zone has no machine for HSMs, or nil.
 	Admit(zone string) error
+	// HasRoom reports whether a zone can run one more HSM than the clusters of all accounts have. It does not block.
+	HasRoom(zone string, clusters []*Cluster) bool
 	// Make creates and starts an HSM and supervises it like Run. It first retires the data of an earlier incarnation.
 	// It returns when the HSM serves its ports, or *BadBackup if the backup cannot be restored. Only CreateRestore needs a backup.
 	Make(ctx context.Context, spec HsmSpec, create hsmproto.Create, backup *Backup) (Hardware, error)

@@ -107,6 +107,9 @@ func (s *Service) addHsm(tx Tx, call *operation.Call, c *Cluster, h Hsm) error {
 	if err := s.checkHsmQuota(tx, c.Scope); err != nil {
 		return err
 	}
+	if err := s.checkCapacity(tx, c, h.Zone); err != nil {
+		return err
+	}
 	if c.Serving() && len(c.Hsms) > 0 {
 		c.BackupDue = true
 	}

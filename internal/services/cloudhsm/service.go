@@ -16,6 +16,10 @@ import (
 type Quotas struct {
 	Clusters int // 4
 	Hsms     int // 6
+
+	// HsmRegions limits the Regions in which an account has HSMs. AWS has no such quota, because its
+	// Regions share no hosts. Zero means defaultHsmRegions.
+	HsmRegions int
 }
 
 // Quotas returns the quotas that apply.
@@ -90,7 +94,10 @@ func New(c Config) *Service {
 	a := &archivist{horizon: c.Horizon, store: c.Store, network: c.Network, now: c.Now, log: c.Log, signal: make(chan struct{}, 1)}
 	return &Service{
 		store: c.Store, network: c.Network, fleet: c.Fleet, authority: c.Authority,
-		quotas: Quotas{Clusters: cmp.Or(c.Quotas.Clusters, 4), Hsms: cmp.Or(c.Quotas.Hsms, 6)},
+		quotas: Quotas{
+			Clusters: cmp.Or(c.Quotas.Clusters, 4), Hsms: cmp.Or(c.Quotas.Hsms, 6),
+			HsmRegions: cmp.Or(c.Quotas.HsmRegions, defaultHsmRegions),
+		},
 		timing: Timing{
 			Fence: cmp.Or(c.Timing.Fence, 3*time.Second),
 			Grace: cmp.Or(c.Timing.Grace, 10*time.Second),

@@ -317,6 +317,8 @@ func (s *simulation) below(n int) int {
 // Admit: there is always a machine.
 func (s *simulation) Admit(string) error { return nil }
 
+func (s *simulation) HasRoom(string, []*Cluster) bool { return true }
+
 func (s *simulation) Run(HsmSpec) {} // run restarts killed HSMs
 
 func (s *simulation) Halt(_ context.Context, id, incarnation string) error {

@@ -68,6 +68,8 @@ func (t clusterTx) Clusters(scope arn.Scope) ([]*cloudhsm.Cluster, error) {
 	return listClusters.all(t.ctx, t, scope.Account, scope.Region)
 }
 
+func (t clusterTx) AllClusters() ([]*cloudhsm.Cluster, error) { return allClusters.all(t.ctx, t) }
+
 func (t clusterTx) Insert(c *cloudhsm.Cluster) error { return clusterTable.insert(t.transaction, c) }
 
 func (t clusterTx) Update(c *cloudhsm.Cluster) error {

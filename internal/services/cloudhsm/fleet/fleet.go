@@ -140,7 +140,7 @@ func New(c Config) (*Fleet, error) {
 		c.Log.Warn("HSMs may get other ports than before", "error", err)
 	}
 	if c.Host != "" {
-		f.addresses = addressbook.NewShared(f.addressesPath(), c.Host, earlier)
+		f.addresses = addressbook.NewShared(f.addressesPath(), c.Host, earlier, f.HasFolder)
 	} else {
 		f.addresses = addressbook.New(f.addressesPath(), c.SingleAddress, earlier)
 	}
@@ -247,6 +247,9 @@ func (f *Fleet) signal() { delay.Wake(f.changed) }
 
 // Admit implements cloudhsm.Fleet. Quotas limit the number of HSMs on this machine.
 func (f *Fleet) Admit(string) error { return nil }
+
+// HasRoom implements cloudhsm.Fleet. Without other machines, HSMs are not limited to a range of ports.
+func (f *Fleet) HasRoom(string, []*cloudhsm.Cluster) bool { return true }
 
 // Watching implements cloudhsm.Fleet.
 func (f *Fleet) Watching() time.Time { return f.began }

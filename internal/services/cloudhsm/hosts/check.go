@@ -40,11 +40,9 @@ func (f *Fleet) Check(ctx context.Context, self Machine) {
 		missed = missed.update(v, results)
 		found := Checked{Host: self.ID, Node: self.Node, AddressGone: lacksAddress(self.Address)}
 		found.Unreached, found.Closed = missed.lasting()
-		if m := v.machine(self.ID); m != nil && m.Node == self.Node && !found.equal(v.checked(m)) && ctx.Err() == nil {
-			if err := f.store.PutChecked(ctx, found); err == nil { // otherwise the next check repeats it
-				f.log.Warn("the check of this machine's network has a new result: see keyward admin hsm-hosts",
-					"address", self.Address, "addressGone", found.AddressGone, "unreachedMachines", len(found.Unreached))
-			}
+		found.BusyPorts = f.addresses.BusyPorts(func(hsmID string) bool { return v.isOn(hsmID, self.ID) })
+		if m := v.machine(self.ID); m != nil && m.Node == self.Node && ctx.Err() == nil {
+			f.storeCheck(ctx, v, m, found)
 		}
 		select {
 		case <-ctx.Done():
@@ -54,6 +52,20 @@ func (f *Fleet) Check(ctx context.Context, self Machine) {
 	}
 }
 
+// storeCheck stores a result if it is new. After an error, the next check repeats it.
+func (f *Fleet) storeCheck(ctx context.Context, v *view, self *Machine, found Checked) {
+	sameNetwork := found.equal(v.checked(self))
+	if sameNetwork && found.BusyPorts == v.busyPorts(self.ID) {
+		return
+	}
+
+	if err := f.store.PutChecked(ctx, found); err == nil && !sameNetwork {
+		f.log.Warn("the check of this machine's network has a new result: see keyward admin hsm-hosts",
+			"address", self.Address, "addressGone", found.AddressGone, "unreachedMachines", len(found.Unreached))
+	}
+}
+
+// equal compares what the checks say about the network.
 func (c Checked) equal(other Checked) bool {
 	return c.AddressGone == other.AddressGone && maps.Equal(c.Unreached, other.Unreached) && slices.Equal(c.Closed, other.Closed)
 }

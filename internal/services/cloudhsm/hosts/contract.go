@@ -46,7 +46,7 @@ type Report struct {
 	BootID string `json:"bootId,omitempty"`
 }
 
-// Checked is what a machine has found wrong with its network.
+// Checked is what a machine has found wrong with its network and ports.
 type Checked struct {
 	Host string `json:"-"`
 	Node string `json:"node"` // the process that checked
@@ -56,6 +56,8 @@ type Checked struct {
 	Unreached map[string]string `json:"unreached,omitempty"`
 	// Closed lists the ports of other machines' HSMs to which connections fail.
 	Closed []Port `json:"closed,omitempty"`
+	// BusyPorts counts the machine's ports for HSMs that are taken by anything but its own HSMs.
+	BusyPorts int `json:"busyPorts,omitempty"`
 }
 
 // Port is a port of an HSM that has joined a replication group. An HSM that joins again has another incarnation or group, so it is never

@@ -1,6 +1,7 @@
 package hosts
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -24,7 +25,8 @@ func letter(zone string) string { return zone[max(len(zone)-1, 0):] }
 
 // Admit implements cloudhsm.Fleet.
 func (f *Fleet) Admit(zone string) error {
-	if f.view.Load().choose(cloudhsm.HsmSpec{Zone: zone}, nil) == "" {
+	v := f.view.Load()
+	if !slices.ContainsFunc(v.state.Machines, func(m Machine) bool { return m.Zone == letter(zone) && v.ready(m.ID) }) {
 		return &NoMachine{zone}
 	}
 	return nil
@@ -40,7 +42,7 @@ func (f *Fleet) settle(ctx context.Context, spec cloudhsm.HsmSpec) (host string,
 	}
 	v := f.view.Load()
 	if host = v.choose(spec, siblings); host == "" {
-		return "", &NoMachine{spec.Zone}
+		return "", cmp.Or(f.Admit(spec.Zone), fmt.Errorf("no HSM host in %s has free ports", spec.Zone))
 	}
 	place := Place{HsmID: spec.HsmID, Host: host}
 	if slices.Contains(v.state.Places, place) {
@@ -71,13 +73,16 @@ func (f *Fleet) siblings(ctx context.Context, spec cloudhsm.HsmSpec) (ids []stri
 	return ids, err
 }
 
-// choose returns the best machine of the HSM's zone, or "" if none is ready. It has the fewest siblings in its directory, then a network that
+// choose returns the best machine of the HSM's zone, or "" if none is ready and has room. It has the fewest siblings in its directory, then a network that
 // works, and then the fewest siblings at its address, which nodes on one computer share.
 // Among such machines, the HSM stays where it is, or goes to the one with the fewest HSMs.
 func (v *view) choose(spec cloudhsm.HsmSpec, siblings []string) (best string) {
 	var lowest []int
 	for _, host := range v.state.Machines {
 		if host.Zone != letter(spec.Zone) || !v.ready(host.ID) {
+			continue
+		}
+		if v.room(host.ID) == 0 && !v.isOn(spec.HsmID, host.ID) {
 			continue
 		}
 		inDirectory, cutOff, atAddress, moves, load := 0, 0, 0, 1, 0

@@ -19,6 +19,7 @@ type computer struct {
 	stopped        bool
 	clusters       []string // the cluster of each HSM; "self" for the one that is placed
 	deleted        int      // HSMs whose directories remain
+	busyPorts      int
 }
 
 // fleetOf returns a Fleet that has read the machines twice.
@@ -32,6 +33,7 @@ func fleetOf(computers ...computer) *Fleet {
 				m.Beat = -1
 			}
 			s.Machines = append(s.Machines, m)
+			s.Checks = append(s.Checks, Checked{Host: c.id, Node: m.Node, BusyPorts: c.busyPorts})
 			for i, cluster := range c.clusters {
 				id := fmt.Sprint(c.id, "-", i)
 				if cluster == "self" {
@@ -70,6 +72,9 @@ func TestChoose(t *testing.T) {
 		{"where it was", []computer{running("1"), running("2", "self", "x")}, "2"},
 		{"not where it was beside its cluster", []computer{running("1", "self", "own"), running("2", "x")}, "2"},
 		{"not where it was in another zone", []computer{{id: "1", zone: "b", clusters: []string{"self"}}, running("2", "x")}, "2"},
+		{"not on a full machine", []computer{{id: "1", zone: "a", busyPorts: 99}, running("2", "own")}, "2"},
+		{"only a full machine", []computer{{id: "1", zone: "a", busyPorts: 98, clusters: []string{"x"}}}, ""},
+		{"in its place on a full machine", []computer{{id: "1", zone: "a", busyPorts: 98, clusters: []string{"self"}}}, "1"},
 		{"beside its cluster if it must", []computer{running("1", "own")}, "1"},
 		{"away from another node on the same computer", []computer{
 			{id: "1", zone: "a", address: "shared"}, running("2", "x"), {id: "3", zone: "b", address: "shared", clusters: []string{"own"}},
