@@ -68,8 +68,8 @@ func TestEventsExpireAfterTheClockWasAhead(t *testing.T) {
 	}
 	w.wantSegments(2 + 2)
 
-	w.execute(deleteNewest)
-	w.wantFindings(1)
+	w.execute(`DELETE FROM trail_segment WHERE seq IN (SELECT seq FROM trail_segment ORDER BY seq DESC LIMIT 2)`)
+	w.wantFindings(2)
 }
 
 func TestNodeCopiesFilesAfterTheClockWasAhead(t *testing.T) {
