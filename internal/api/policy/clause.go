@@ -28,6 +28,7 @@ type clause struct {
 
 // operand is one of the values of a condition.
 type operand struct {
+	text       string     // empty if it has variables
 	matchValue comparison // nil if no value can match
 	weight     int        // cost of fits per byte of the request's value
 	variables  template   // policy variables; if set, fits is built for each request
@@ -49,11 +50,11 @@ func (c *clause) operand(text string, variables bool) operand {
 		if c.wildcards {
 			text = pattern(text)
 		}
-		return operand{matchValue: c.compile(text), weight: weight(text)}
+		return operand{text: text, matchValue: c.compile(text), weight: weight(text)}
 	}
 	filled := newTemplate(text, c.wildcards)
 	if constant, ok := filled.constant(); ok {
-		return operand{matchValue: c.compile(constant), weight: weight(constant)}
+		return operand{text: constant, matchValue: c.compile(constant), weight: weight(constant)}
 	}
 	return operand{variables: filled}
 }
@@ -64,9 +65,6 @@ func (c *clause) operand(text string, variables bool) operand {
 // only in case. Here an Allow statement requires all values to match and a Deny statement any of them, so adding a
 // value never gives more access. The empty string is a value like any other, except that ForAllValues matches it.
 func (c *clause) holds(e *evaluation, effect Effect) bool {
-	if e.Unknown != nil && e.Unknown(c.key) {
-		return effect == Allow
-	}
 	values, present := e.lookup(c.kind, c.key)
 	switch {
 	case c.null:
@@ -109,19 +107,30 @@ func (c *clause) any(e *evaluation, values []string) bool {
 
 // fitsAny reports whether a value of the request matches any value of the policy.
 func (c *clause) fitsAny(e *evaluation, value string) bool {
+	possible := false
 	for i := range c.operands {
 		o := &c.operands[i]
-		matchValue, weighs := o.matchValue, o.weight
+		text, matchValue, weighs := o.text, o.matchValue, o.weight
 		if o.variables != nil {
-			text, ok := o.variables.fill(e, c.kind)
-			if !ok {
+			var ok bool
+			if text, ok = o.variables.fill(e, c.kind); !ok {
 				continue
 			}
 			matchValue, weighs = c.compile(text), weight(text)
 		}
-		if e.spend(weighs*len(value)) && matchValue != nil && matchValue(value) {
+		if !e.spend(weighs*len(value)) || matchValue == nil {
+			continue
+		}
+
+		if e.Unknown != nil && (isOpen(text) || isOpen(value)) {
+			if c.coversOpenParts(text) && matchValue(value) {
+				return true
+			}
+			possible = possible || c.mayFit(e.principal, o, text, value)
+		} else if matchValue(value) {
 			return true
 		}
 	}
+	e.undetermined = e.undetermined || possible
 	return false
 }

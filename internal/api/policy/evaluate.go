@@ -49,7 +49,7 @@ type evaluation struct {
 	lower     string // Action in lower case, set on first use
 	cost      int    // of all comparisons so far
 
-	undetermined bool // the current comparison has used a key of an Incomplete context
+	undetermined bool // the current comparison depends on a value that is not known
 }
 
 // spend adds the cost of a comparison and reports whether the total is still within maxCost. Once it is not, no
@@ -257,6 +257,10 @@ func (e *evaluation) lookup(kind Kind, key string) ([]string, bool) {
 	if kind.hides(key) {
 		return nil, false
 	}
+	if e.Unknown != nil && e.Unknown(key) {
+		e.undetermined = true
+		return nil, false
+	}
 	if values, present := e.principal.Context[key]; present {
 		return values, true
 	}
@@ -271,11 +275,11 @@ func (e *evaluation) lookup(kind Kind, key string) ([]string, bool) {
 }
 
 // orAgainst returns the result of the comparison that has just ended. If that used an undetermined key, it returns the result that gives
-// no access instead.
-func (e *evaluation) orAgainst(matched bool, effect Effect) bool {
+// no access instead, or the one that gives access if the evaluation is optimistic.
+func (e *evaluation) settle(matched bool, effect Effect) bool {
 	if e.undetermined {
 		e.undetermined = false
-		return effect == Deny
+		return (effect == Allow) == e.optimistic()
 	}
 	return matched
 }

@@ -2,38 +2,36 @@ package policy
 
 import "strings"
 
-// Foresee decides all calls that differ from r only in the condition keys for which varies returns true. The decision allows if some of them
-// may be allowed, and conditional is set unless all are.
+// Foresee decides all calls that differ from r only in their encryption context, in the condition keys
+// for which varies returns true, and in open values (see AnyText). It errs only towards conditional:
+// if the decision denies, all of them are denied, and unless conditional is set, all have its result.
+// The exception is the reason TooCostly, which says nothing about them.
+//
+// Access grows with each Allow that applies and shrinks with each Deny, so two evaluations are enough.
 func Foresee(r *Request, varies func(key string) bool) (d Decision, conditional bool) {
 	some := *r
 	some.Unknown, some.IgnoreConstraints = varies, true
 	if d = Evaluate(&some); !d.Allowed {
 		return d, false
 	}
+
 	all := *r
-	all.Context = undetermined{r.Context, varies}
+	all.Unknown, all.pessimistic = varies, true
 	if always := Evaluate(&all); always.Allowed {
 		return always, false
 	}
 	return d, true
 }
 
-// undetermined is a Context in which some keys never give access.
-type undetermined struct {
-	rest Context
-	is   func(key string) bool
-}
+// optimistic reports whether all that is not known counts in favour of access.
+func (r *Request) optimistic() bool { return r.Unknown != nil && !r.pessimistic }
 
-// Lookup implements Context.
-func (u undetermined) Lookup(key string) ([]string, bool) {
-	if u.rest == nil || u.is(key) {
-		return nil, false
-	}
-	return u.rest.Lookup(key)
+// MayAllow reports whether an Allow statement of the policy covers an action, whatever its principals,
+// resources and conditions.
+func (p *Policy) MayAllow(action string) bool {
+	e := newEvaluation(&Request{Action: action})
+	return anyAllow([]*Policy{p}, func(r *rule) bool { return e.matchesAction(r) != r.notAction })
 }
-
-// Undetermined implements Incomplete.
-func (u undetermined) Undetermined(key string) bool { return u.is(key) }
 
 // Allowing returns the numbers of the statements of the resource policy that allow the request, whatever other statements deny.
 func (r *Request) Allowing() (statements []int) {

@@ -29,6 +29,9 @@ func (e *evaluation) operation(g *Grant) bool {
 
 // constraintsMet checks the encryption context of the request against the constraints of the grant.
 func (e *evaluation) constraintsMet(g *Grant) bool {
+	if e.pessimistic { // the call may have any encryption context
+		return g.EncryptionContextEquals == nil && len(g.EncryptionContextSubset) == 0
+	}
 	if g.EncryptionContextEquals != nil && !SameContext(g.EncryptionContextEquals, e.EncryptionContext) {
 		return false
 	}

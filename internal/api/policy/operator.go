@@ -24,6 +24,8 @@ type operator struct {
 	variables bool
 	// wildcards: the policy's values may contain wildcards.
 	wildcards bool
+	// ignoresCase and arns: the operator compares strings in any case, or ARNs part by part.
+	ignoresCase, arns bool
 	// null: the operator tests only whether the key is present. It cannot be combined with IfExists.
 	null bool
 }
@@ -32,8 +34,8 @@ type operator struct {
 var operators = map[string]operator{
 	"StringEquals":              {compile: equal, variables: true},
 	"StringNotEquals":           {compile: equal, variables: true, negated: true},
-	"StringEqualsIgnoreCase":    {compile: equalFold, variables: true},
-	"StringNotEqualsIgnoreCase": {compile: equalFold, variables: true, negated: true},
+	"StringEqualsIgnoreCase":    {compile: equalFold, variables: true, ignoresCase: true},
+	"StringNotEqualsIgnoreCase": {compile: equalFold, variables: true, ignoresCase: true, negated: true},
 	"StringLike":                {compile: like, variables: true, wildcards: true},
 	"StringNotLike":             {compile: like, variables: true, wildcards: true, negated: true},
 
@@ -56,10 +58,10 @@ var operators = map[string]operator{
 	"IpAddress":    {compile: address},
 	"NotIpAddress": {compile: address, negated: true},
 
-	"ArnEquals":    {compile: likeARN, variables: true, wildcards: true},
-	"ArnLike":      {compile: likeARN, variables: true, wildcards: true},
-	"ArnNotEquals": {compile: likeARN, variables: true, wildcards: true, negated: true},
-	"ArnNotLike":   {compile: likeARN, variables: true, wildcards: true, negated: true},
+	"ArnEquals":    {compile: likeARN, variables: true, wildcards: true, arns: true},
+	"ArnLike":      {compile: likeARN, variables: true, wildcards: true, arns: true},
+	"ArnNotEquals": {compile: likeARN, variables: true, wildcards: true, arns: true, negated: true},
+	"ArnNotLike":   {compile: likeARN, variables: true, wildcards: true, arns: true, negated: true},
 
 	"Null": {compile: boolean, null: true},
 }

@@ -82,7 +82,7 @@ func (e *evaluation) administers(policies []*Policy) bool {
 	for _, call := range administration {
 		iam := newEvaluation(&Request{
 			Principal: e.principal, Action: call.action, Resource: arn.IAM(e.principal.Account, call.resource),
-			Context: ownResource{e.Context, e.principal.Account}, Unknown: e.Unknown,
+			Context: ownResource{e.Context, e.principal.Account}, Unknown: e.Unknown, pessimistic: e.pessimistic,
 		})
 		iam.cost = e.cost
 		allowed := anyAllow(policies, func(r *rule) bool { return iam.allowsEverything(r) && e.allowsEverything(r) }) &&

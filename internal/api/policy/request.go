@@ -17,6 +17,9 @@ type Principal struct {
 	// Context holds the condition keys that were set at authentication, in lower case: aws:principaltag/…,
 	// aws:tokenissuetime, aws:multifactorauthpresent, aws:federatedprovider and others.
 	Context map[string][]string
+	// Excludes narrows a principal with open values (see AnyText). It reports whether a condition key
+	// has no value that begins with text or, if whole is set, that equals text. It may be nil.
+	Excludes func(key, text string, whole bool) bool
 }
 
 // PrincipalARN returns the value of aws:PrincipalArn. For a session it is the role's ARN.
@@ -83,9 +86,11 @@ type Request struct {
 	// IgnoreConstraints is set for actions without an encryption context, such as DescribeKey and RetireGrant.
 	// Constraints of grants do not apply to them.
 	IgnoreConstraints bool
+	// pessimistic makes whatever depends on Unknown count against access.
+	pessimistic bool
 	// Context provides all condition keys except those in Principal.Context.
 	Context Context
-	// Unknown returns whether a condition key may have any value. Conditions on such keys never prevent access. Nil means that all
-	// values are known.
+	// Unknown returns whether a condition key may have any value. Conditions and policy variables with such keys never
+	// prevent access, and neither do open values (see AnyText). It is nil for real requests.
 	Unknown func(key string) bool
 }

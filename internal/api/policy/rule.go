@@ -96,11 +96,11 @@ func splitARN(text string) (head, tail string) {
 
 // applies reports whether action, resource and conditions of a rule match the request. It checks the cheapest first.
 func (e *evaluation) applies(r *rule, effect Effect) bool {
-	if e.matchesAction(r) == r.notAction || !e.orAgainst(e.matchesResource(r) != r.notResource, effect) {
+	if e.matchesAction(r) == r.notAction || !e.settle(e.matchesResource(r) != r.notResource, effect) {
 		return false
 	}
 	for i := range r.clauses {
-		if !e.orAgainst(r.clauses[i].holds(e, effect), effect) {
+		if !e.settle(r.clauses[i].holds(e, effect), effect) {
 			return false
 		}
 	}
@@ -117,11 +117,16 @@ func (e *evaluation) matchesAction(r *rule) bool {
 }
 
 func (e *evaluation) matchesResource(r *rule) bool {
+	possible := false
 	for i := range r.resources {
 		p, weighs := r.resources[i].pattern, r.resources[i].weight
 		if t := r.resources[i].variables; t != nil {
 			text, ok := t.fill(e, r.from.Kind)
 			if !ok {
+				continue
+			}
+			if e.Unknown != nil && isOpen(text) {
+				possible = possible || mayOverlap(text, e.Resource)
 				continue
 			}
 			p, weighs = text, weight(text)
@@ -130,6 +135,7 @@ func (e *evaluation) matchesResource(r *rule) bool {
 			return true
 		}
 	}
+	e.undetermined = e.undetermined || possible
 	return false
 }
 

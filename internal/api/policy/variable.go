@@ -68,13 +68,23 @@ func (t template) constant() (string, bool) {
 	return text, true
 }
 
+// onlyKey returns the condition key of a template that is a single variable, and "" for all others.
+func (t template) onlyKey() string {
+	if len(t) == 3 && t[0].text == "" && t[2].text == "" {
+		return t[1].key
+	}
+	return ""
+}
+
 // fill replaces the variables with their values. It fails if a variable has neither a value nor a default; then the
 // text matches nothing (IAM User Guide, "Policy variables with no value").
 func (t template) fill(e *evaluation, kind Kind) (string, bool) {
 	var b strings.Builder
 	for _, p := range t {
 		s := p.text
-		if p.key != "" {
+		if p.key != "" && e.Unknown != nil && e.Unknown(p.key) {
+			s = AnyText
+		} else if p.key != "" {
 			values, _ := e.lookup(kind, p.key)
 			switch {
 			case len(values) == 1 && !hasWildcards(values[0]):

@@ -34,7 +34,10 @@ func (s *Service) OfCaller(ctx context.Context, call *operation.Call, key string
 		if err != nil {
 			return may, err
 		}
-		d, depends := policy.Foresee(&c.request, func(key string) bool { return key != "kms:requestalias" && dependsOnCall(key) })
+		d, depends := policy.Foresee(&c.request, func(key string) bool {
+			_, ofSession := c.request.Principal.Context[key]
+			return !ofSession && key != "kms:requestalias" && dependsOnCall(key)
+		})
 		if c.failure != nil {
 			return may, c.failure
 		}
