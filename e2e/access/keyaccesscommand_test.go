@@ -51,7 +51,7 @@ func TestKeyAccessCommand(t *testing.T) {
 		"AWS_REGION=ap-south-1 keyward admin key access " + *key.Arn,
 	} {
 		keywardtest.WantTexts(t, run(command), "Aliases: alias/billing", "will be deleted at",
-			"user/app99 grant", "Decrypt (conditions apply)", "user/admin Encrypt 2 0")
+			"user/app99 grant", "Decrypt (conditional)", "user/admin Encrypt 2 0")
 	}
 
 	keywardtest.WantTexts(t, run("keyward admin key access alias/billing --json"),

@@ -41,6 +41,16 @@ func TestKeyList(t *testing.T) {
 		lists "$own" --all --shared
 		jq -e '.keys[0].access.sharedWith == ["arn:aws:iam::444455556666:root"]' list.json
 		as_team lists "$team"
+
+		# The operator sees who used a team's key, and the team does not see the operator's.
+		as_team aws kms encrypt --region eu-west-1 --key-id "$team" --plaintext YQ==
+		for name in "$team" "${team##*/}"; do
+			keyward admin key access "$name" --json >access.json
+			jq -e --arg key "$team" '.keyArn == $key and .lastUsed and (.principals | length) > 0' access.json
+			jq -e '[.uses[].principalArn] == ["arn:aws:iam::444455556666:user/admin"]' access.json
+		done
+		fails 1 as_team keyward admin key access "$own"
+
 		fails 1 as_team keyward admin key list --all --json >list.json
 		jq -e '.complete == false and .error' list.json
 

@@ -103,6 +103,7 @@ func TestOperatorsCalls(t *testing.T) {
 		{"FindKeys", &api.FindKeysInput{}, ""},
 		{"ListKeyInventory", &api.ListKeyInventoryInput{}, ""},
 		{"ListInstallationKeys", &api.ListKeyInventoryInput{}, "AccessDeniedException"},
+		{"GetKeyReport", &api.GetKeyReportInput{KeyId: aws.String("alias/none")}, "AccessDeniedException"},
 		{"CheckInstallation", &api.CheckInstallationInput{}, "AccessDeniedException"},
 		{"ReplaceSecrets", &api.ReplaceSecretsInput{}, "AccessDeniedException"},
 		{"ListSeals", &api.ListSealsInput{}, "AccessDeniedException"},

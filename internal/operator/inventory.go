@@ -14,6 +14,7 @@ import (
 	"keyward/internal/api/policy"
 	"keyward/internal/base/arn"
 	"keyward/internal/base/fault"
+	"keyward/internal/operator/accessreview"
 	"keyward/internal/services/kms/keys"
 )
 
@@ -59,7 +60,8 @@ func (s *KeyService) inventoryRow(name string, allAccounts bool) operation.Row {
 
 // inventory builds one page.
 type inventory struct {
-	*accessReview
+	*KeyService
+	review      *accessreview.Review
 	call        *operation.Call
 	in          *ListKeyInventoryInput
 	allAccounts bool
@@ -75,15 +77,16 @@ func (s *KeyService) listInventory(
 	ctx context.Context, c *operation.Call, in *ListKeyInventoryInput, allAccounts bool,
 ) (*ListKeyInventoryOutput, error) {
 	v := &inventory{
-		accessReview: s.newAccessReview(),
-		call:         c,
-		in:           in,
-		allAccounts:  allAccounts,
-		withAccess:   aws.ToBool(in.WithAccess) || aws.ToBool(in.Shared),
-		usesSince:    s.awaitUses(ctx),
-		deadline:     time.Now().Add(inventoryTime),
-		keysLeft:     int(cmp.Or(aws.ToInt64(in.MaxResults), inventoryKeys)),
-		bytesLeft:    inventoryBytes,
+		KeyService:  s,
+		review:      s.newAccessReview(),
+		call:        c,
+		in:          in,
+		allAccounts: allAccounts,
+		withAccess:  aws.ToBool(in.WithAccess) || aws.ToBool(in.Shared),
+		usesSince:   s.awaitUses(ctx),
+		deadline:    time.Now().Add(inventoryTime),
+		keysLeft:    int(cmp.Or(aws.ToInt64(in.MaxResults), inventoryKeys)),
+		bytesLeft:   inventoryBytes,
 	}
 	if err := v.addScopes(ctx); err != nil {
 		return nil, err

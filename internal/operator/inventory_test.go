@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"keyward/internal/services/kms/access"
+	"keyward/internal/operator/accessreview"
 	"keyward/internal/services/kms/keys"
 )
 
@@ -61,7 +61,7 @@ func TestAbilities(t *testing.T) {
 		{nil, []string{"kms:Sign", "kms:PutKeyPolicy"}, maybe, no, maybe},
 	} {
 		var summary InventoryAccess
-		summary.add("p", true, []access.Permission{{Actions: c.sometimes, Conditional: true}, {Actions: c.always}})
+		summary.add("p", true, []accessreview.Permission{{Actions: c.sometimes, Conditional: true}, {Actions: c.always}})
 
 		got := InventoryPrincipal{"p", no, no, no}
 		if len(summary.Principals) > 0 {

@@ -10,15 +10,16 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
-	"keyward/internal/services/kms/access"
+	"keyward/internal/operator/accessreview"
 	"keyward/internal/services/kms/keys"
 )
 
 // InventoryAccess summarizes the result of ListKeyAccess.
 type InventoryAccess struct {
-	Principals []InventoryPrincipal // without those that can only read metadata
-	SharedWith []string             // the principals of other accounts with any access
-	size       int                  // see InventoryKey.textSize
+	Principals          []InventoryPrincipal // without those that can only read metadata
+	SharedWith          []string             // the principals of other accounts with any access
+	SharedConditionally []string             // the part of SharedWith whose access is all conditional
+	size                int                  // see InventoryKey.textSize
 }
 
 // InventoryPrincipal says what a principal can do with a key: AccessYes, AccessConditional or AccessNo.
@@ -64,31 +65,30 @@ func (v *inventory) summarizeAccess(ctx context.Context, k *keys.Snapshot) (*Inv
 	ctx, cancel := context.WithTimeout(ctx, keyAccessTime)
 	defer cancel()
 
-	names, err := v.candidates(ctx, k)
+	review, err := v.review.Key(ctx, k)
 	if err != nil {
 		return nil, err
 	}
 
 	summary := &InventoryAccess{}
-	foreign := func(name string) bool { return isForeign(k, name) }
-	if aws.ToBool(v.in.Shared) && !slices.ContainsFunc(names, foreign) {
+	if aws.ToBool(v.in.Shared) && !slices.ContainsFunc(review.Subjects, review.IsForeign) {
 		return summary, nil // the filter drops the key
 	}
 
-	for _, name := range names {
-		permissions, err := v.permissions(ctx, k, name)
+	for _, name := range review.Subjects {
+		permissions, err := review.Permissions(ctx, name)
 		if err := errors.Join(err, ctx.Err()); err != nil {
 			return nil, err
 		}
 
-		if summary.add(name, foreign(name), permissions); summary.size > keyAccessBytes {
+		if summary.add(name, review.IsForeign(name), permissions); summary.size > keyAccessBytes {
 			return nil, errTooManyPrincipals
 		}
 	}
 	return summary, nil
 }
 
-func (a *InventoryAccess) add(name string, foreign bool, permissions []access.Permission) {
+func (a *InventoryAccess) add(name string, foreign bool, permissions []accessreview.Permission) {
 	if len(permissions) == 0 {
 		return
 	}
@@ -96,6 +96,12 @@ func (a *InventoryAccess) add(name string, foreign bool, permissions []access.Pe
 
 	if foreign {
 		a.SharedWith = append(a.SharedWith, name)
+		a.size += len(name)
+
+		if canDoAny(permissions, func(string) bool { return true }) == AccessConditional {
+			a.SharedConditionally = append(a.SharedConditionally, name)
+			a.size += len(name)
+		}
 	}
 
 	p := InventoryPrincipal{
@@ -109,7 +115,7 @@ func (a *InventoryAccess) add(name string, foreign bool, permissions []access.Pe
 	}
 }
 
-func canDoAny(permissions []access.Permission, matches func(action string) bool) string {
+func canDoAny(permissions []accessreview.Permission, matches func(action string) bool) string {
 	result := AccessNo
 	for _, permission := range permissions {
 		if !slices.ContainsFunc(permission.Actions, matches) {
@@ -140,6 +146,20 @@ func isManagement(action string) bool {
 	return !isCryptographic(action) && !slices.ContainsFunc([]string{"kms:Describe", "kms:Get", "kms:List"}, reads)
 }
 
+// ConditionalMark follows the names of principals whose access is conditional.
+const ConditionalMark = " (conditional)"
+
+// Outsiders returns SharedWith for people to read.
+func (a *InventoryAccess) Outsiders() []string {
+	names := slices.Clone(a.SharedWith)
+	for n, name := range names {
+		if _, found := slices.BinarySearch(a.SharedConditionally, name); found {
+			names[n] += ConditionalMark
+		}
+	}
+	return names
+}
+
 // Who returns the principals that have an ability, such as InventoryPrincipal.Use, for people to read.
 func (a *InventoryAccess) Who(ability func(InventoryPrincipal) string) (names []string) {
 	for _, p := range a.Principals {
@@ -147,7 +167,7 @@ func (a *InventoryAccess) Who(ability func(InventoryPrincipal) string) (names []
 		case AccessYes:
 			names = append(names, p.PrincipalArn)
 		case AccessConditional:
-			names = append(names, p.PrincipalArn+" (conditional)")
+			names = append(names, p.PrincipalArn+ConditionalMark)
 		}
 	}
 	return names

@@ -48,7 +48,7 @@ var csvColumns = []csvColumn{
 	whoColumn("CanUse", func(p InventoryPrincipal) string { return p.Use }),
 	whoColumn("CanDecrypt", func(p InventoryPrincipal) string { return p.Decrypt }),
 	whoColumn("CanManage", func(p InventoryPrincipal) string { return p.Manage }),
-	{"SharedWith", UnknownAccess, func(k *InventoryKey) string { return csvList(k.Access.SharedWith) }},
+	{"SharedWith", UnknownAccess, func(k *InventoryKey) string { return csvList(k.Access.Outsiders()) }},
 
 	{"CiphertextFormat", "", func(k *InventoryKey) string { return aws.ToString(k.CiphertextFormat) }},
 }

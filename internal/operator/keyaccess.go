@@ -13,6 +13,7 @@ import (
 	"keyward/internal/api/policy"
 	"keyward/internal/base/arn"
 	"keyward/internal/base/fault"
+	"keyward/internal/operator/accessreview"
 	"keyward/internal/services/kms/access"
 	"keyward/internal/services/kms/keys"
 )
@@ -33,18 +34,15 @@ type ListKeyAccessOutput struct {
 
 // KeyAccess is what one statement or grant allows a principal to do with a key. A principal has an entry for each of them.
 type KeyAccess struct {
-	PrincipalArn *string // "*" stands for all other accounts. The policies of other accounts are not examined
+	PrincipalArn *string // see accessreview.Key.Subjects. The policies of other accounts are not examined
 	Actions      []string
 	By           *string // the statement or grant, as in ExplainPermission
 	PolicyName   *string // the name of the inline policy or the ARN of the managed policy; nil if the key's policy or a grant decides
 	GrantId      *string // nil if a policy decides
-	Conditional  *bool   // an Allow, a Deny or a grant has conditions that depend on the call
+	Conditional  *bool   // the result depends on the call, or on which session, user or role makes it
 }
 
 const accessPage = 100
-
-// everyone is the ARN that stands for the principals of accounts that the key's policy does not name.
-const everyone = "*"
 
 // likeReading makes the row need the permission to read the policies of all users and roles.
 func likeReading(row operation.Row) operation.Row {
@@ -62,11 +60,20 @@ func (s *KeyService) listKeyAccess(ctx context.Context, c *operation.Call, in *L
 	if _, err := a.Key(ctx, c, access.ToGrants("ListGrants"), *in.KeyId); err != nil {
 		return nil, err
 	}
-	review := s.newAccessReview()
-	names, err := review.candidates(ctx, k)
+	return s.keyAccessPage(ctx, k, in)
+}
+
+func (s *KeyService) newAccessReview() *accessreview.Review {
+	return accessreview.New(s.Keys.Access, s.Identity)
+}
+
+// keyAccessPage checks no permissions.
+func (s *KeyService) keyAccessPage(ctx context.Context, k *keys.Snapshot, in *ListKeyAccessInput) (*ListKeyAccessOutput, error) {
+	review, err := s.newAccessReview().Key(ctx, k)
 	if err != nil {
 		return nil, err
 	}
+	names := review.Subjects
 	if len(in.PrincipalArns) > 0 {
 		names = slices.DeleteFunc(names, func(name string) bool { return !slices.Contains(in.PrincipalArns, name) })
 	}
@@ -81,7 +88,7 @@ func (s *KeyService) listKeyAccess(ctx context.Context, c *operation.Call, in *L
 		out.NextToken = &names[size-1]
 	}
 	for _, name := range names {
-		all, err := review.permissions(ctx, k, name)
+		all, err := review.Permissions(ctx, name)
 		if err != nil {
 			return nil, err
 		}
@@ -110,7 +117,7 @@ func (s *KeyService) isManageable(ctx context.Context, k *keys.Key) (bool, error
 		return could, err
 	}
 
-	names, err := s.newAccessReview().candidates(ctx, snapshot)
+	names, err := s.possibleAdmins(ctx, snapshot)
 	if err != nil {
 		return false, err
 	}
@@ -135,14 +142,16 @@ func (s *KeyService) anyCouldEnable(ctx context.Context, k *keys.Snapshot, princ
 }
 
 func (s *KeyService) candidate(ctx context.Context, name string) (*policy.Principal, error) {
-	p := &policy.Principal{Caller: policy.Caller{Type: policy.TypeRoot, ARN: name, Account: access.NoAccount}}
 	a, err := arn.Parse(name)
-	if session, federated := strings.CutPrefix(a.Resource, "federated-user/"); err == nil && federated {
-		// Its policies depend on its session, so only statements and grants that name it are found.
-		p.Type, p.Account, p.PrincipalID = policy.TypeFederatedUser, a.Account, a.Account+":"+session
-	} else if name != everyone {
+	session, federated := strings.CutPrefix(a.Resource, "federated-user/")
+	if err != nil || !federated {
 		return s.Identity.PrincipalNamed(ctx, name)
 	}
+
+	// Its policies depend on its session, so only statements that name it are found.
+	p := &policy.Principal{Caller: policy.Caller{
+		Type: policy.TypeFederatedUser, ARN: name, Account: a.Account, PrincipalID: a.Account + ":" + session,
+	}}
 	p.Organization, err = s.Identity.Organization(ctx) // all accounts are in one
 	return p, err
 }

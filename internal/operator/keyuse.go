@@ -7,8 +7,10 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"keyward/internal/api/operation"
+	"keyward/internal/base/arn"
 	"keyward/internal/services/cloudtrail"
 	"keyward/internal/services/kms/access"
+	"keyward/internal/services/kms/keys"
 )
 
 // GetKeyUseInput asks who used a key.
@@ -28,7 +30,7 @@ type GetKeyUseOutput struct {
 // DayOfUse counts the calls of an operation by a principal on a day.
 type DayOfUse struct {
 	Day          *string // such as "2026-07-31", in UTC
-	PrincipalArn *string // of the role for its sessions; the root user of their account for callers in other accounts
+	PrincipalArn *string // of the role for its sessions; see arn.AnyCaller for callers in other accounts
 	Operation    *string
 	Count        *int64 // of successful calls
 	Refused      *int64 // of failed calls
@@ -45,6 +47,11 @@ func (s *TrailService) getKeyUse(ctx context.Context, c *operation.Call, in *Get
 	if err != nil {
 		return nil, err
 	}
+	return s.keyUse(ctx, k, in)
+}
+
+// keyUse checks no permissions.
+func (s *TrailService) keyUse(ctx context.Context, k *keys.Snapshot, in *GetKeyUseInput) (*GetKeyUseOutput, error) {
 	now := s.Clock.Now()
 	until := now
 	if in.Until != nil && in.Until.Before(now) {
@@ -69,6 +76,11 @@ func (s *TrailService) getKeyUse(ctx context.Context, c *operation.Call, in *Get
 	}
 	out := &GetKeyUseOutput{Uses: make([]DayOfUse, len(uses)), CountedSince: &counted}
 	for i, u := range uses {
+		// The audit log counts all callers of another account under the ARN of its root user.
+		if caller, err := arn.Parse(u.Principal); err == nil && caller.Account != k.Scope.Account {
+			u.Principal = arn.AnyCaller(caller.Account)
+		}
+
 		last := time.UnixMilli(u.Last).UTC()
 		out.Uses[i] = DayOfUse{aws.String(last.Format(time.DateOnly)), &u.Principal, &u.Operation, &u.Succeeded, &u.Refused, &last}
 	}

@@ -402,6 +402,7 @@ func (g *Groups) table() []operation.Row {
 			"SortBy", "MaxResults", "NextToken")).WithOwnAuthorization()),
 		inAccount(needing(g.Keys.inventoryRow("ListKeyInventory", false), "kms:ListKeys")),
 		g.Keys.inventoryRow("ListInstallationKeys", true),
+		inAccount(g.Keys.likeListingAllKeys(setCurrent(operation.Read("GetKeyReport", g.getKeyReport, "KeyId", "NextToken")))),
 		inAccount(needing(operation.Read("GetActivity", g.Trail.getActivity), "cloudtrail:LookupEvents")),
 		inAccount(needing(operation.Read("GetOverload", g.Doctor.getOverload), "cloudtrail:LookupEvents")),
 		inAccount(needing(operation.Read("GetHistory", g.Trail.getHistory, "Resources", "Since", "MaxResults", "NextToken"), "cloudtrail:LookupEvents")),

@@ -32,6 +32,7 @@ var handlerChecks = map[string]string{
 	"FindKeys": "Needs `kms:ListKeys`. Permission to describe a key is also sufficient, unless a policy denies `kms:ListKeys`. " +
 		"Lists only keys that the caller may describe.",
 	"GetHsmAuditLog": "Callers with the installation-wide permission can specify the HSMs of all accounts.",
+	"GetKeyReport":   "Needs that permission installation-wide. Shows who can use and who used a key of any account, regardless of its key policy.",
 	"GetKeyUse":      "Also needs `kms:GetKeyLastUsage` on the key.",
 	"GetOverload":    "Callers with the installation-wide permission see the principals of all accounts.",
 	"ListEndingKeys": "Lists only keys that the caller may describe.",

@@ -87,6 +87,9 @@ func User(account, name string) string { return IAM(account, "user/"+name) }
 // Root returns the ARN of an account's root user. In a policy it stands for the whole account.
 func Root(account string) string { return IAM(account, "root") }
 
+// AnyCaller returns the name of a caller of whom only the account is known.
+func AnyCaller(account string) string { return IAM(account, "*") }
+
 // RootOf returns the ARN of the account that a principal belongs to. name is an ARN or an account ID. ok is false for other names, and for
 // ARNs of other partitions.
 func RootOf(name string) (root string, ok bool) {

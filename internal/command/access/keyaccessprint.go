@@ -71,7 +71,7 @@ func (r *keyAccessReport) principalTable() string {
 	for _, access := range r.Principals {
 		actions := summarizeActions(access.Actions)
 		if aws.ToBool(access.Conditional) {
-			actions += " (conditions apply)"
+			actions += operator.ConditionalMark
 		}
 		rows = append(rows, []string{r.principalName(access.PrincipalArn), accessSource(access), actions})
 	}
@@ -114,18 +114,26 @@ func (r *keyAccessReport) usageTable() string {
 	return alignColumns(rows)
 }
 
-// principalName shortens the ARNs of principals in the key's own account.
 func (r *keyAccessReport) principalName(principal *string) string {
-	name := aws.ToString(principal)
-	if name == "*" {
-		return "all other accounts"
-	}
-
 	key, _ := arn.Parse(r.KeyArn) // empty after an error
-	if parsed, err := arn.Parse(name); err == nil && parsed.Account == key.Account {
+	return principalName(aws.ToString(principal), key.Account)
+}
+
+// principalName shortens the ARNs of principals in the key's account, and names other accounts as such.
+func principalName(name, owner string) string {
+	parsed, err := arn.Parse(name)
+	switch {
+	case name == "*":
+		return "all other accounts"
+	case err != nil:
+		return name
+	case parsed.Account == owner:
 		return parsed.Resource
+	case name == arn.Root(parsed.Account), name == arn.AnyCaller(parsed.Account):
+		return "account " + parsed.Account
+	default:
+		return name
 	}
-	return name
 }
 
 func accessSource(access operator.KeyAccess) string {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
-	"keyward/internal/base/arn"
 	"keyward/internal/base/terminal"
 	"keyward/internal/operator"
 )
@@ -115,14 +114,18 @@ func accessCells(k *operator.InventoryKey) []string {
 	cell := func(principals []string) string {
 		names := make([]string, len(principals))
 		for n, name := range principals {
-			names[n] = strings.TrimPrefix(name, arn.IAM(k.Account, ""))
+			name, conditional := strings.CutSuffix(name, operator.ConditionalMark)
+			names[n] = principalName(name, k.Account)
+			if conditional {
+				names[n] += operator.ConditionalMark
+			}
 		}
 		return firstNames(names, 3)
 	}
 	return []string{
 		cell(k.Access.Who(func(p operator.InventoryPrincipal) string { return p.Use })),
 		cell(k.Access.Who(func(p operator.InventoryPrincipal) string { return p.Manage })),
-		cell(k.Access.SharedWith),
+		cell(k.Access.Outsiders()),
 	}
 }
 
@@ -138,8 +141,8 @@ func firstNames(names []string, limit int) string {
 	}
 
 	text := strings.Join(names[:shown], ", ")
-	if len(text) > maxCell {
-		text = fmt.Sprintf("%.*s…", maxCell, text)
+	if name := strings.TrimSuffix(text, operator.ConditionalMark); len(name) > maxCell {
+		text = fmt.Sprintf("%.*s…", maxCell, name) + text[len(name):]
 	}
 	if shown < len(names) {
 		text += fmt.Sprintf(" +%d", len(names)-shown)

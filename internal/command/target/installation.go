@@ -356,6 +356,7 @@ var lists = map[string]string{
 	"RevokeSessions":     "aws iam list-roles",
 	"ReadmitPerson":      "keyward admin sign-in list",
 
+	"GetKeyReport":        "keyward admin key list --all",
 	"SetCiphertextFormat": "keyward admin key list",
 }
 

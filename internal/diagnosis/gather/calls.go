@@ -13,6 +13,7 @@ import (
 	kmstypes "github.com/aws/aws-sdk-go-v2/service/kms/types"
 
 	"keyward/internal/api/operatorclient"
+	"keyward/internal/base/arn"
 	"keyward/internal/diagnosis"
 )
 
@@ -231,6 +232,12 @@ func (s *search) countSince(ctx context.Context, key string, since time.Time) di
 		}{key, since}
 		var out struct{ Uses []diagnosis.Count }
 		err := operatorclient.New(s.AWS).Call(ctx, "GetKeyUse", &in, &out)
+
+		for n, use := range out.Uses { // see diagnosis.Event.Principal
+			if a, _ := arn.Parse(use.PrincipalArn); use.PrincipalArn == arn.AnyCaller(a.Account) {
+				out.Uses[n].PrincipalArn = arn.Root(a.Account)
+			}
+		}
 		return out.Uses, err
 	})
 }

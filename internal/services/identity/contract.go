@@ -257,6 +257,9 @@ type Store interface {
 	Change(ctx context.Context, event *audit.Event, fn func(Tx) error) error
 	// NoteUses stores the last uses of access keys, by ID. It ignores keys that were deleted.
 	NoteUses(ctx context.Context, uses map[string]Use) error
+	// SessionIssuers returns the IDs of the users and roles, in all accounts, with a session that is
+	// valid at a time and that has session tags or is a federated user.
+	SessionIssuers(ctx context.Context, at time.Time) ([]string, error)
 	// Purge deletes sessions and deletions that ended before then.
 	Purge(ctx context.Context, then time.Time) error
 	// PurgeSignIns deletes sign-ins that expired before then.

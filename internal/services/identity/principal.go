@@ -137,9 +137,32 @@ func (s principals) sessionPrincipal(ctx context.Context, t *Session) (p *policy
 	}
 	p.AccessKeyID = t.AccessKeyID
 	p.Context["aws:tokenissuetime"] = []string{t.Created.UTC().Format(time.RFC3339)}
-	p.Context["aws:multifactorauthpresent"] = []string{"false"}
+	p.Context[mfaPresent] = []string{"false"}
 	addSession(p, t)
 	return p, s.addSessionPolicies(ctx, p, t)
+}
+
+// mfaPresent is "false" for temporary credentials, and absent for access keys.
+const mfaPresent = "aws:multifactorauthpresent"
+
+// InSession returns a copy of a principal from PrincipalNamed that signs with temporary credentials.
+func InSession(p *policy.Principal) *policy.Principal {
+	session := *p
+	session.Context = map[string][]string{mfaPresent: {"false"}}
+	maps.Copy(session.Context, p.Context)
+	return &session
+}
+
+// SessionIssuers returns the IDs of the users and roles that now have federated users or sessions with tags.
+func (s *Service) SessionIssuers(ctx context.Context) ([]string, error) {
+	return s.config.Store.SessionIssuers(ctx, s.Now())
+}
+
+// FederatedBy returns a federated user of a user or root user, as if its session policy allowed everything.
+func FederatedBy(user *policy.Principal, name string) *policy.Principal {
+	p := InSession(user)
+	federate(p, &Session{SessionFacts: SessionFacts{Name: name}})
+	return p
 }
 
 // rolePrincipal returns the principal for a session of a role.

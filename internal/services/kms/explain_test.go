@@ -121,8 +121,8 @@ func TestExplainSetsDefaultConditionKeys(t *testing.T) {
 	}
 }
 
-// Permissions must have every action of the key, and say which of them depend on the call.
-func TestPermissions(t *testing.T) {
+// Prospects must have every action of the key, and say which of them depend on the call.
+func TestProspects(t *testing.T) {
 	w := newWorld(t, kms.Limits{})
 	k := w.keyWith(statement("Allow", `{"AWS":"`+bob.ARN+`"}`, `["kms:Encrypt","kms:Sign"]`, `{"IpAddress":{"aws:SourceIp":"192.0.2.0/24"}}`),
 		statement("Allow", `{"AWS":"`+bob.ARN+`"}`, `["kms:DescribeKey","kms:CreateGrant"]`, `{"StringEquals":{"kms:KeySpec":"RSA_2048"}}`),
@@ -135,16 +135,18 @@ func TestPermissions(t *testing.T) {
 	}
 	got := map[string]string{}
 	for _, who := range []policy.Caller{bob, alice} {
-		all, err := w.service.Access.Permissions(t.Context(), &policy.Principal{Caller: who}, found)
+		all, err := w.service.Access.Prospects(t.Context(), &policy.Principal{Caller: who}, found, func(string) bool { return false })
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, one := range all {
 			by := one.By.String()
-			if one.Conditional {
+			if !one.Certain {
 				by += ", conditional"
 			}
-			got[who.ARN+": "+strings.Join(one.Actions, " ")] = by
+			if one.Possible {
+				got[who.ARN+": "+one.Action] = by
+			}
 		}
 	}
 	want := map[string]string{

@@ -64,11 +64,14 @@ func TestReviewKnowsThatTheGuardExpires(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	all, err := w.service.Access.Permissions(t.Context(), allowed(admin), k)
-	guarded := func(p access.Permission) bool {
-		return p.Conditional && slices.Equal(p.Actions, []string{"kms:DisableKey", "kms:ScheduleKeyDeletion"})
+	all, err := w.service.Access.Prospects(t.Context(), allowed(admin), k, func(string) bool { return false })
+	var guarded []string
+	for _, p := range all {
+		if p.Possible && !p.Certain {
+			guarded = append(guarded, p.Action)
+		}
 	}
-	if err != nil || !slices.ContainsFunc(all, guarded) {
+	if err != nil || !slices.Equal(guarded, []string{"kms:DisableKey", "kms:ScheduleKeyDeletion"}) {
 		t.Errorf("got %+v, %v", all, err)
 	}
 }

@@ -51,6 +51,18 @@ func (s *identities) NoteUses(ctx context.Context, uses map[string]identity.Use)
 	})
 }
 
+// selectSessionIssuers needs no integrity check, because an edited session cannot be used.
+const selectSessionIssuers = `SELECT DISTINCT principal_id FROM session
+	WHERE expires_ms > ? AND (facts LIKE '{"kind":"federated"%' OR facts LIKE '%"tags":%')`
+
+func (s *identities) SessionIssuers(ctx context.Context, at time.Time) ([]string, error) {
+	rows, err := s.q.QueryContext(ctx, selectSessionIssuers, millis(at))
+	return collect(rows, err, func(row scanner) (id string, err error) {
+		err = row.Scan(&id)
+		return id, err
+	})
+}
+
 func (s *identities) Purge(ctx context.Context, then time.Time) error {
 	return s.db.change(ctx, nil, func(t transaction) error {
 		if err := t.exec(`DELETE FROM session WHERE expires_ms < ?`, millis(then)); err != nil {

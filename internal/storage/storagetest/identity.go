@@ -28,6 +28,7 @@ var identityTests = []test[identity.Store]{
 	{"aliases are unique", identityAliases},
 	{"instance profiles change", identityProfiles},
 	{"uses are noted", identityUses},
+	{"issuers of sessions are found", identitySessionIssuers},
 	{"what is over is purged", identityPurge},
 }
 
@@ -371,6 +372,28 @@ func identityUses(t *testing.T, s identity.Store) {
 	must.Do(t, s.NoteUses(t.Context(), map[string]identity.Use{"AKIA1": use, "AKIAGONE": use}))
 	if k, err := s.AccessKey(t.Context(), "AKIA1"); err != nil || k.LastUsed != use {
 		t.Errorf("got %+v, %v", k, err)
+	}
+}
+
+func identitySessionIssuers(t *testing.T, s identity.Store) {
+	like := *newHousehold().session
+	for id, facts := range map[string]identity.SessionFacts{
+		"plain":     {Kind: identity.RoleSession, Inline: []string{`{"tags":[]}`}},
+		"user":      {Kind: identity.UserSession},
+		"tagged":    {Kind: identity.RoleSession, Tags: []identity.Tag{{Key: "team", Value: "shop"}}},
+		"federated": {Kind: identity.FederatedSession},
+	} {
+		session := like
+		session.AccessKeyID = id
+		session.PrincipalID = id
+		session.SessionFacts = facts
+		change(t, s, func(tx identity.Tx) error { return tx.InsertSession(&session) })
+	}
+
+	valid := must.Value(s.SessionIssuers(t.Context(), like.Expires.Add(-time.Millisecond)))(t)
+	expired := must.Value(s.SessionIssuers(t.Context(), like.Expires))(t)
+	if slices.Sort(valid); !slices.Equal(valid, []string{"federated", "tagged"}) || len(expired) > 0 {
+		t.Errorf("got %q, and %q after the sessions have expired", valid, expired)
 	}
 }
 

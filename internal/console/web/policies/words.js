@@ -215,6 +215,7 @@ export const actions = [
   "keyward:GetHistory",
   "keyward:GetHsmAddresses",
   "keyward:GetHsmAuditLog",
+  "keyward:GetKeyReport",
   "keyward:GetKeyStoreSessions",
   "keyward:GetKeyUse",
   "keyward:GetLastConnectionError",

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
@@ -13,60 +14,83 @@ import (
 	"keyward/internal/services/kms/keys"
 )
 
-// Permission is what one statement or grant allows a principal to do with a key.
-type Permission struct {
-	Actions []string // such as "kms:Encrypt", sorted
-	By      policy.Source
-	// Conditional is set if an Allow, a Deny or a grant has conditions that depend on the call, such as on its address or encryption context.
-	Conditional bool
+// Prospect says whether a principal's requests for one action on a key are allowed.
+type Prospect struct {
+	Action   string // such as "kms:Encrypt"
+	Possible bool   // some may be allowed
+	Certain  bool   // all are allowed
+	By       policy.Source
 }
 
-// Permissions returns what p may do with a key. It decides every action as Explain does. For a principal of another account, it returns what
-// that account can allow: its policies and tags are not for the key's owner to see.
-func (s *Service) Permissions(ctx context.Context, p *policy.Principal, k *keys.Snapshot) (all []Permission, err error) {
-	varies, foreign := dependsOnCall, p.Account != k.Scope.Account
-	if foreign {
-		isEveryone := p.Account == NoAccount
-		p, varies = p.StandIn(), func(key string) bool { // policies also compare the key's tags with the principal's
-			if isEveryone && slices.Contains(personal, key) {
-				return true
-			}
-			return dependsOnCall(key) || strings.HasPrefix(key, "aws:principaltag/") || strings.HasPrefix(key, "aws:resourcetag/")
-		}
+// Prospects returns an entry for each action that a key supports, sorted. It considers all values of
+// the condition keys that depend on the call, and of those for which varies returns true. varies is
+// asked about each other key that the policies use. p may have open values (see policy.AnyText).
+func (s *Service) Prospects(
+	ctx context.Context, p *policy.Principal, k *keys.Snapshot, varies func(key string) bool,
+) ([]Prospect, error) {
+	grants, err := s.grantsFor(ctx, k, asGrantee(p), nil)
+	if err != nil {
+		return nil, err
 	}
-	e := Explain{Principal: p, Region: k.Scope.Region}
-	t := Target{Key: k, ARN: k.ARN, Account: k.Scope.Account}
-	for _, action := range actionsOn(k.Key) {
-		c, err := s.hypothetical(ctx, e.call(s.Now()), action, nil, t)
-		if err != nil {
-			return nil, err
-		}
+	call := (&Explain{Principal: p, Region: k.Scope.Region}).call(s.Now())
+	target := Target{Key: k, ARN: k.ARN, Account: k.Scope.Account}
+
+	actions := actionsOn(k.Key)
+	all := make([]Prospect, len(actions))
+	for n, action := range actions {
+		q := To(action, s.Defaults(action)...)
+		c := s.newKeyContext(ctx, call, &q, &target)
+		c.request.ResourcePolicy = k.Compiled
+		c.request.Grants = grants
+
 		d, conditional := policy.Foresee(&c.request, func(key string) bool {
 			grows := key == trailingDays && hasIdleDays(action) // so a guard of keys in use expires
-			return grows || varies(key)
+			return grows || dependsOnCall(key) || varies(key)
 		})
 		if c.failure != nil {
 			return nil, c.failure
 		}
-		if !d.Allowed {
-			continue
+
+		all[n] = Prospect{
+			Action:   c.request.Action,
+			Possible: d.Allowed || d.Reason == policy.TooCostly, // a real request may cost less
+			Certain:  d.Allowed && !conditional,
+			By:       d.By,
 		}
-		one := Permission{By: d.By, Conditional: conditional}
-		byStandIn := foreign && one.By.Kind == policy.Identity
-		if one.By == (policy.Source{}) || byStandIn { // root users and stand-ins have no policy to name
-			one.By = d.Through
+		byStandIn := d.Foreign && d.By.Kind == policy.Identity
+		if d.By == (policy.Source{}) || byStandIn { // root users and stand-ins have no policy to name
+			all[n].By = d.Through
 		}
-		n := slices.IndexFunc(all, func(other Permission) bool { return other.By == one.By && other.Conditional == one.Conditional })
-		if n < 0 {
-			n, all = len(all), append(all, one)
-		}
-		all[n].Actions = append(all[n].Actions, fullName(action))
 	}
 	return all, nil
 }
 
-// actionsOn returns the actions that a key supports, sorted. RetireGrant is not among them, because it acts on a grant.
+// asGrantee returns p without its open IDs, which no grant names and the database cannot search for.
+func asGrantee(p *policy.Principal) *policy.Principal {
+	exact := *p
+	for _, id := range []*string{&exact.Account, &exact.PrincipalID, &exact.RoleID} {
+		if strings.Contains(*id, policy.AnyText) {
+			*id = ""
+		}
+	}
+	return &exact
+}
+
+// keyActions caches the results of listActions, by key spec and usage.
+var keyActions sync.Map
+
+// actionsOn returns the actions that a key supports. The result is shared.
 func actionsOn(k *keys.Key) []string {
+	kind := [2]string{string(k.Spec), string(k.Usage)}
+	actions, ok := keyActions.Load(kind)
+	if !ok {
+		actions, _ = keyActions.LoadOrStore(kind, listActions(k))
+	}
+	return actions.([]string)
+}
+
+// listActions returns the actions that a key supports, sorted. RetireGrant is not among them, because it acts on a grant.
+func listActions(k *keys.Key) []string {
 	own := ownOperations(k)
 	others := slices.Concat(slices.Collect(maps.Values(usageOperations))...)
 	others = append(others, symmetricOperations...)
@@ -84,9 +108,6 @@ var known = []string{
 	trailingDays,
 }
 
-// personal are the condition keys that describe a principal without limiting it to an account.
-var personal = []string{"aws:userid", "aws:username", "aws:principaltype"}
-
 // dependsOnCall reports whether the value of a condition key can differ between calls of the same principal for the same key.
 func dependsOnCall(key string) bool {
 	return !policy.NeverSupplied(key) && !slices.ContainsFunc(known, func(begin string) bool { return strings.HasPrefix(key, begin) })
@@ -95,34 +116,27 @@ func dependsOnCall(key string) bool {
 // grantPage is the number of grants that are read at a time.
 const grantPage = 1000
 
-// naming are the condition keys whose values are accounts or principals.
-var naming = []string{"kms:calleraccount", "aws:principalaccount", "aws:principalarn"}
-
-// Named returns the principals that the grants of a key and the Allow statements of its policy name, also in conditions, and "*" for everyone.
-func (s *Service) Named(ctx context.Context, k *keys.Snapshot) (map[string]bool, error) {
-	names := map[string]bool{}
+// PolicyPrincipals returns the current names in the Principal and NotPrincipal elements of a key's
+// policy: ARNs, account IDs, unique IDs, and "*" for everyone.
+func (s *Service) PolicyPrincipals(ctx context.Context, k *keys.Snapshot) (names []string, _ error) {
 	for _, statement := range k.Compiled.Document.Statements {
-		if statement.Effect != policy.Allow {
-			continue
-		}
 		if statement.Principals.Anyone {
-			names["*"] = true
+			names = append(names, "*")
 		}
 		for _, name := range statement.Principals.AWS {
 			name, err := s.displayName(ctx, keys.Party{ARN: name, ID: k.Bound[name]}) // it may have been renamed
 			if err != nil {
 				return nil, err
 			}
-			names[name] = true
-		}
-		for _, c := range statement.Conditions {
-			for _, name := range c.Values {
-				if slices.Contains(naming, strings.ToLower(c.Key)) {
-					names[name] = true
-				}
-			}
+			names = append(names, name)
 		}
 	}
+	return names, nil
+}
+
+// Grantees returns the current names of the grantees of a key's grants.
+func (s *Service) Grantees(ctx context.Context, k *keys.Snapshot) (map[string]bool, error) {
+	names := map[string]bool{}
 	for f := (keys.GrantFilter{}); ; {
 		found, err := s.Store.Grants(ctx, k.Scope, k.ID, f, grantPage)
 		if err != nil {

@@ -3,12 +3,12 @@ import { operation } from '../../aws/operation.js'
 import { Table } from '../../kit/table.js'
 import { useRead } from '../../live.js'
 import { Problem } from '../../problem.js'
-import { userName } from '../../session.js'
 import { html } from '../../vendor/preact.js'
-import { Principal, pageOf } from '../access/principal.js'
+import { pageOf } from '../access/principal.js'
 import { Actions, named } from './accessactions.js'
 import { Grants } from './accessgrants.js'
 import { KeyUse } from './accessuse.js'
+import { callerColumn } from './caller.js'
 
 /** KeyAccess is the tab Access: who used the key, who may, and its grants. @param {import('./key.js').KeyProps} props */
 export const KeyAccess = ({ metadata }) => html`
@@ -27,9 +27,9 @@ function Allowed({ metadata: { KeyId, AWSAccountId } }) {
   /** @type {import('../../kit/table.js').Column<AWS.KeyAccess>[]} */
   const columns = [
     {
-      name: 'Principal', value: row => (row.PrincipalArn === '*' ? 'Other accounts' : userName(row.PrincipalArn)),
+      ...callerColumn,
       cell: row => html`
-        ${row.PrincipalArn === '*' ? 'All other accounts' : html`<${Principal} arn=${row.PrincipalArn} />`}
+        ${callerColumn.cell(row)}
         ${!row.PrincipalArn.includes(`::${AWSAccountId}:`) && html`<small class="prose">${row.GrantId && !row.PrincipalArn.endsWith(':root') ? 'Unless the principal’s account denies access' : 'If the principal’s account also allows access'}</small>`}`,
     },
     { name: 'Allowed actions', value: row => named(row.Actions), cell: row => html`<${Actions} actions=${row.Actions} conditional=${row.Conditional} />` },
@@ -41,8 +41,8 @@ function Allowed({ metadata: { KeyId, AWSAccountId } }) {
       actions=${html`<a class="button" href=${href('application', KeyId)}>Give an application this key</a>`} />
     ${rows && html`
       <small class="covers">
-        This list reflects explicit denies and permissions boundaries. Other accounts and individual sessions appear
-        only if the key policy or a grant specifies them. IAM policies in other accounts are not evaluated, and may
+        This list reflects explicit denies and permissions boundaries. “Conditional” means that access depends on the
+        request, on a session’s name or tags, or on which user or role of another account calls. IAM policies in other accounts are not evaluated, and may
         restrict access further. Anyone who can assume a listed role can also use the key, as
         can <a href=${href('users')}>administrators</a> who take over a listed user or role. A principal with
         PutKeyPolicy or CreateGrant can give itself more permissions.

@@ -17,4 +17,4 @@ const summary = actions => named(actions).slice(0, maxNamed).join(', ') + (actio
 
 /** Actions shows the first of some actions. @param {{ actions: string[], conditional: boolean }} props */
 export const Actions = ({ actions, conditional }) => html`
-  <span class="prose" title=${named(actions).join(', ')}>${summary(actions)}${conditional && html`<br /><small>Subject to conditions</small>`}</span>`
+  <span class="prose" title=${named(actions).join(', ')}>${summary(actions)}${conditional && html`<br /><small>Conditional</small>`}</span>`

@@ -4,9 +4,8 @@ import { Table } from '../../kit/table.js'
 import { Time } from '../../kit/time.js'
 import { useRead } from '../../live.js'
 import { Problem } from '../../problem.js'
-import { userName } from '../../session.js'
 import { html, useState } from '../../vendor/preact.js'
-import { Principal } from '../access/principal.js'
+import { callerColumn } from './caller.js'
 
 const day = 86_400_000
 
@@ -24,7 +23,7 @@ export function KeyUse({ metadata: { KeyId, CreationDate } }) {
   const partial = output && output.CountedSince > Since && Number(output.CountedSince) > Number(CreationDate) + 1000
   /** @type {import('../../kit/table.js').Column<AWS.DayOfUse>[]} */
   const columns = [
-    { name: 'Principal', value: row => userName(row.PrincipalArn), cell: row => html`<${Principal} arn=${row.PrincipalArn} />` },
+    callerColumn,
     { name: 'Operation', value: row => row.Operation },
     { name: 'Succeeded', value: row => row.Count },
     { name: 'Failed', value: row => row.Refused },
