@@ -216,6 +216,16 @@ test('the last administrator of a key is not deleted without a warning', async t
   await examine(t, views)
 })
 
+test('another account is shown as an account, and as conditional if only its roles have access', async () => {
+  keyward('admin', 'create-account', '--account', '777788889999')
+  const allow = (/** @type {string} */ AWS, /** @type {string} */ Action) => ({ Effect: 'Allow', Principal: { AWS }, Action, Resource: '*' })
+  const onlyRoles = { ...allow('777788889999', 'kms:Decrypt'), Condition: { StringEquals: { 'aws:PrincipalType': 'AssumedRole' } } }
+  const shared = await createKey({ Policy: JSON.stringify({ Version: '2012-10-17', Statement: [allow('111122223333', 'kms:*'), onlyRoles] }) })
+
+  await open(`keys/${shared}/access`)
+  await section('Who can use this key').getByRole('row', { name: /Account 777788889999 .* Decrypt Conditional/ }).waitFor()
+})
+
 test('a grant', async () => {
   await open(`keys/${key}/access`)
   await press('Create grant')
@@ -223,7 +233,7 @@ test('a grant', async () => {
   await tick('ReEncryptFrom')
   await dialog().getByLabel('Required encryption context').fill('{"app": "shop"}')
   await confirm('Create grant')
-  await section('Who can use this key').getByRole('row', { name: /signer ReEncryptFrom Subject to conditions Grant/ }).waitFor()
+  await section('Who can use this key').getByRole('row', { name: /signer ReEncryptFrom Conditional Grant/ }).waitFor()
   await tick('Select signer')
   await press('Revoke')
   await confirm('Revoke')

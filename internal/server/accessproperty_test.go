@@ -35,7 +35,9 @@ var randomAccounts = []string{"222200000001", "222200000002", "333300000003"}
 const keysPerSeed = 30
 
 // TestAccessReportAgreesWithRequests compares the inventory of random policies and grants with real
-// requests. Whoever can decrypt is listed, and whoever is listed as certain can decrypt.
+// requests. Whoever can decrypt is listed, and whoever is listed as certain can decrypt. For a longer run:
+//
+//	go test ./internal/server -run TestAccessReportAgreesWithRequests -access-seeds 100
 func TestAccessReportAgreesWithRequests(t *testing.T) {
 	seen := map[string]int{}
 	for seed := *firstAccessSeed; seed < *firstAccessSeed+*accessSeeds; seed++ {

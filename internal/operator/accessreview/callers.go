@@ -35,8 +35,11 @@ func (k *Key) callers(ctx context.Context, subject string) ([]*policy.Principal,
 	}
 
 	switch {
-	case federated: // the root user has all that any other creator could pass on
-		p = identity.FederatedBy(p, name)
+	case federated: // what it inherits from a creator in the key's account is listed for the creator
+		creator := *p
+		creator.Caller = policy.Caller{Type: policy.TypeUser, Account: account}
+		creator.ARN = arn.User(account, policy.AnyText)
+		p = identity.FederatedBy(&creator, name)
 	case foreign && p.Type == policy.TypeRoot:
 		return k.unnamedCallers(p.Account, p.Organization), nil
 	case p.Type == policy.TypeAssumedRole && isSession(subject):
