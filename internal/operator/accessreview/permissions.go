@@ -132,6 +132,9 @@ func (k *Key) evaluate(ctx context.Context, p *policy.Principal) (_ outlook, use
 
 	all, err := k.access.Prospects(ctx, p, k.key, func(key string) bool {
 		usesConditions = true
+		if strings.HasPrefix(key, "aws:resourcetag/") { // the key counts as shared if tagging it is enough
+			return p.Account != k.key.Scope.Account
+		}
 		return strings.HasPrefix(key, "aws:principaltag/") && k.tagsVary(ctx, p)
 	})
 	return all, usesConditions, err
