@@ -159,12 +159,17 @@ func (k *FailingKey) sentence(f FailedCalls) string {
 	return text
 }
 
-// caller shortens the ARN of a principal. Callers in other accounts appear as their root users, who keep their account.
+// caller shortens the ARN of a principal. A root user also stands for the callers of another account,
+// whose events do not identify them, so it is shown as its account.
 func caller(principal string) string {
-	if a, err := arn.Parse(principal); err == nil && a.Resource != "root" {
-		return a.Resource
+	a, err := arn.Parse(principal)
+	switch {
+	case err != nil:
+		return cmp.Or(principal, "an unknown caller")
+	case a.Resource == "root":
+		return "account " + a.Account
 	}
-	return cmp.Or(principal, "an unknown caller")
+	return a.Resource
 }
 
 // withCause returns the streaks with a cause of each failing key of the chain's store.

@@ -1,6 +1,7 @@
 package diagnosis_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -53,5 +54,17 @@ func TestWhoTookThePermission(t *testing.T) {
 	}
 	if got := diagnosis.Diagnose(f).KeyStores[0].Repair[0].Purpose; strings.Contains(got, "user/x") || !strings.Contains(got, "does not show who") {
 		t.Error(got)
+	}
+}
+
+// The events of a key do not say which role of another account called.
+func TestOtherAccountIsNotCalledRootUser(t *testing.T) {
+	f := diagnosistest.Healthy(t).Facts()
+	failedCall(kmstypes.KeyStateDisabled, "DisabledException", "…")(t, &f)
+	f.Failing[0].Uses[0].Principal = "arn:aws:iam::999999999999:root"
+
+	failures := diagnosis.Diagnose(f).Clients.Failures
+	if len(failures) != 1 || !slices.Equal(failures[0].Callers, []string{"account 999999999999"}) {
+		t.Errorf("the failures are %+v", failures)
 	}
 }
