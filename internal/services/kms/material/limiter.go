@@ -16,6 +16,10 @@ const maxWait = 20 * time.Second
 // lastingOverload throttles requests after a second, once a burst has lasted for two.
 var lastingOverload = fair.Shedding{Limit: time.Second, Burst: 2 * time.Second, Early: true}
 
+// throttlePause delays the response to a request that is throttled on arrival. Otherwise, clients that
+// repeat it at once would use up the CPUs. The request keeps its admission slot, which limits their rate.
+const throttlePause = 50 * time.Millisecond
+
 // Limits of a group of finished requests; see releaseInGroup.
 const (
 	maxGroup      = 16
@@ -53,6 +57,9 @@ func slotsFor(share float64) int { return max(1, int(share*float64(processors)))
 func (l *limiter) acquire(ctx context.Context) (fair.Slot, error) {
 	slot, err := l.queue.Acquire(ctx)
 	operation.AddWait(ctx, slot.Waited)
+	if err != nil && slot.Waited == 0 {
+		time.Sleep(throttlePause)
+	}
 	if err != nil || l.patient {
 		return slot, err
 	}

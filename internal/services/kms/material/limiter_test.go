@@ -98,13 +98,13 @@ func TestFullQueueThrottlesAtOnce(t *testing.T) {
 				}
 				mu.Lock()
 				defer mu.Unlock()
-				if errors.Is(err, operation.Queued) && time.Since(begun) == 0 {
+				if errors.Is(err, operation.Queued) && time.Since(begun) == throttlePause {
 					atOnce++
 				}
 			})
 		}
 		if all.Wait(); atOnce < 15 {
-			t.Errorf("%d of 20 calls are throttled without a wait", atOnce)
+			t.Errorf("%d of 20 calls are throttled after only the pause", atOnce)
 		}
 	})
 }
