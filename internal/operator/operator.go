@@ -249,6 +249,7 @@ type Trail interface {
 	Extent(ctx context.Context) (_ cloudtrail.Extent, writesFiles bool, _ error)
 	DailyVolume(ctx context.Context) (cloudtrail.Volume, error)
 	FileDays() (days int, known bool)
+	KeepsUnread(ctx context.Context, days int, writesFiles bool) bool
 	// Find returns the events that have several properties.
 	Find(ctx context.Context, f cloudtrail.Filter) (cloudtrail.Found, error)
 	// Minutes returns the cryptographic calls by minute, and until when the counts may be too low.

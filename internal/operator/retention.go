@@ -160,8 +160,7 @@ func (s *DoctorService) retentionFacts(ctx context.Context) diagnosis.RetentionF
 	extent, writesFiles, _ := trail.Extent(ctx)
 	facts.Oldest = extent.Oldest
 
-	fileDays, _ := trail.FileDays()
-	facts.WaitsForExporters = cloudtrail.WaitsForExporters(limits.Days, writesFiles, fileDays)
+	facts.WaitsForExporters = trail.KeepsUnread(ctx, limits.Days, writesFiles)
 	facts.Exporters, _ = trail.Exporters(ctx)
 	return facts
 }

@@ -197,6 +197,10 @@ func TestOlderNodesDeliverAlone(t *testing.T) {
 		t.Error("a delivery is overdue without any event")
 	}
 
+	if newer.KeepsUnread(t.Context(), 2, false) || !older.KeepsUnread(t.Context(), 2, false) {
+		t.Error("unread events count as kept only if no older node can prune them")
+	}
+
 	w.keep("First", nil)
 	if run(newer); newer.DeliveryAge() == 0 {
 		t.Error("a waiting event counts as delivered")

@@ -128,6 +128,13 @@ func WaitsForExporters(days int, writesFiles bool, fileDays int) bool {
 	return !writesFiles || fileDays != 0 && fileDays <= days
 }
 
+// KeepsUnread is WaitsForExporters for this installation. Older nodes prune regardless of exporters.
+func (s *Service) KeepsUnread(ctx context.Context, days int, writesFiles bool) bool {
+	older, err := s.config.OlderNodes(ctx)
+	fileDays, _ := s.FileDays()
+	return err == nil && !older && WaitsForExporters(days, writesFiles, fileDays)
+}
+
 // withoutUnread returns the segments that need not wait for an exporter. If the list of exporters is
 // corrupted, which the doctor reports, all must wait.
 func (s *Service) withoutUnread(ctx context.Context, limits Limits, old []*Segment) ([]*Segment, error) {
