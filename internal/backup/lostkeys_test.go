@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -113,6 +114,9 @@ func TestFaithfulBackupsCount(t *testing.T) {
 	if got := s.files(); len(got) != 2 || !exists(lastCopy) {
 		t.Errorf("--keep 1 leaves %v, want %s and the new file", got, lastCopy)
 	}
+
+	mute := &operator.EndBackupInput{Elsewhere: new(true)}
+	must.Do(t, s.request().Call(t.Context(), "EndBackup", mute, nil))
 	if got := s.checks(diagnosis.CheckLost); len(got) != 1 || !got[0].Optional {
 		t.Errorf("the doctor reports %+v", got)
 	}
@@ -137,6 +141,33 @@ func TestFaithfulBackupsCount(t *testing.T) {
 	s.edit(`DELETE FROM kms_key`)
 	if written = s.verified(s.to, 1); len(s.files()) != 1 || len(s.checks(diagnosis.CheckLost)) > 0 {
 		t.Errorf("after the key's deletion, the backup reports %v, and leaves %v", written.LostKeys, s.files())
+	}
+}
+
+// The new backup cannot tell whether a backing key was replaced, so any older file may have a last copy.
+func TestFileStaysUntilItWasSearched(t *testing.T) {
+	s := newSite(t)
+	s.hsms = true
+	s.start().createHSMKey()
+	older := s.backUp()
+
+	t.Run("without temporary space", func(t *testing.T) {
+		r := s.request()
+		r.Keep = 1
+		r.Progress = func(step string, _ time.Duration) {
+			if step == "comparing the older backups" {
+				t.Setenv("TMPDIR", s.path("missing"))
+			}
+		}
+
+		written := must.Value(Write(t.Context(), r))(t)
+		if !exists(older) || !errors.Is(errors.Join(written.Warnings...), ErrNoRoom) {
+			t.Errorf("--keep 1 leaves %v, and warns of %v", s.files(), written.Warnings)
+		}
+	})
+
+	if s.verified(s.to, 1); len(s.files()) != 1 {
+		t.Errorf("the next backup leaves %v", s.files())
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"keyward/internal/backup/lastcopy"
+	"keyward/internal/base/backupfile"
 	"keyward/internal/base/durable"
 	"keyward/internal/storage/bucket"
 )
@@ -71,14 +72,19 @@ func (w *writer) findLastCopies(ctx context.Context, files []ownFile) map[string
 	w.Progress("comparing the older backups", 0)
 
 	var older []lastcopy.File
+	reasons := make(map[string]error)
 	unread := make(map[string]error)
 	for _, f := range files {
 		copies, err := unlockedStorage{w.Storage, w.root}.hsmCopies(ctx, f.path)
+		if err != nil && !errors.Is(err, backupfile.ErrDamaged) { // the next backup tries again
+			reasons[f.path] = fmt.Errorf("it could not be searched for the last copies of keys: %w", err)
+			continue
+		}
+
 		unread[f.path] = err
 		older = append(older, lastcopy.File{Path: f.path, Sound: f.complete, Copies: copies})
 	}
 
-	reasons := make(map[string]error)
 	for path, keys := range lastcopy.Select(w.inventory, older) {
 		names := keys[0].Name()
 		if len(keys) > 1 {

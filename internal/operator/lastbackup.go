@@ -103,8 +103,8 @@ func (s *InstallationService) endBackup(ctx context.Context, c *operation.Call, 
 		b = LastBackup{Elsewhere: true}
 	} else {
 		s.Exposure.End(ctx, BackupRef{ID: aws.ToString(in.FileId)}, b.File, aws.ToString(in.Records))
+		s.noteLosses(ctx, in.LostKeys)
 	}
-	s.noteLosses(ctx, in.LostKeys)
 	if in.RemovedFiles != nil {
 		if err := s.Backups.NoteRemoved(ctx, strings.Fields(*in.RemovedFiles)); fault.UnlessNoProof(err) != nil {
 			return nil, err
