@@ -29,7 +29,7 @@ var destructive = []string{
 	"admin issuer-ca --file", "admin issuer-ca --remove", "admin enclave-roots --file", "admin enclave-roots --remove",
 	"admin recover --replace", "admin backup --close", "admin locate-key --forget-missing-files", "admin mute-backup-warnings",
 	"admin seal add", "admin seal remove", "admin rotate-root-key --enable-integrity", "admin replace-secrets",
-	"admin trail repair --confirm", "admin trail remove --confirm",
+	"admin trail repair --confirm", "admin trail remove --confirm", "admin trail retention --forget-exporter",
 	"admin key reset-policy --force", "admin key reset-policy --policy", "admin key set-format --all",
 }
 
@@ -70,13 +70,10 @@ func setFlag(flag *kong.Flag) bool {
 	return !flag.Target.IsZero()
 }
 
-// An alias must not bypass the confirmation that protects the installed service.
-func TestAliasesKeepTheirNeeds(t *testing.T) {
+func TestDestructiveCommandLinesAsk(t *testing.T) {
 	for _, args := range []string{
 		"admin remove-hsm-host a",
-		"admin remove-hsm-host a",
 		"admin locate-key a --forget-missing-files",
-		"admin rotate-root-key --enable-integrity",
 		"admin rotate-root-key --enable-integrity",
 	} {
 		parsed, err := NewParser(cli.Env{}).Parse(strings.Fields(args))
