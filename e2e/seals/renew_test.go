@@ -111,8 +111,8 @@ keyward admin restore --check later.kwb --seal "$SEAL"`)
 	copySeal := rootkey.KeyFile(filepath.Join(dir, "copy.key"))
 	oldRoot := must.Get(rootkey.Open(filepath.Join(dir, "copy", "root.key"), copySeal))
 	_, err := backupfile.OpenWithKey(bytes.NewReader(must.Get(os.ReadFile(later))), oldRoot)
-	if !errors.Is(err, rootkey.ErrLacksSecret) {
-		t.Errorf("decrypting the new backup with the old root key: got %v, want ErrLacksSecret", err)
+	if !errors.Is(err, backupfile.ErrLaterRootKey) {
+		t.Errorf("decrypting the new backup with the old root key: got %v, want ErrLaterRootKey", err)
 	}
 
 	args := []string{"--empty", "--seal", seal}
