@@ -215,7 +215,8 @@ func (w *powersWorld) call(t *testing.T, config aws.Config, row operation.Row) (
 		"CustomKeyStoreId": new("cks-1234567890abcdef0"), "UserName": new("admin"), "Username": new("admin"), "Password": new("password"),
 		"AccessKeyId": new("AKIAEXAMPLEEXAMPLE01"), "SecretAccessKey": new("everybody-knows-this"), "KeyMaterial": make([]byte, 32),
 		"FileIds": new(strings.Repeat("A", 26)), "LossId": new("0123abcd"), "AuthorizationId": new("none"), "PublicKey": []byte{1}, "Proof": make([]byte, 32),
-		"Run": new("ABCDEFGHIJ"), "Number": new(int64(1)), "Request": []byte{1}, "Token": []byte{1},
+		"Exporter": new("siem"),
+		"Run":      new("ABCDEFGHIJ"), "Number": new(int64(1)), "Request": []byte{1}, "Token": []byte{1},
 	} {
 		if field := reflect.ValueOf(in).Elem().FieldByName(member); field.IsValid() && field.Type() == reflect.TypeOf(sample) {
 			field.Set(reflect.ValueOf(sample))
