@@ -45,6 +45,10 @@ func readExpiries(ctx context.Context, settings Settings, keys []PublicKey) (exp
 
 // expiries treats a forged or corrupted setting as absent. Verify reports it.
 func (s *Service) expiries(ctx context.Context, settings Settings) (expiries, error) {
+	if _, err := settings.Setting(ctx, boundarySetting); errors.Is(err, fault.ErrNotFound) {
+		return nil, nil // a corrupted signing key must not stop the background work that follows
+	}
+
 	keys, err := ProvenKeys(ctx, settings, s.config.Sealer)
 	if err != nil {
 		return nil, err
