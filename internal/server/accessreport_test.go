@@ -26,7 +26,7 @@ import (
 func trustOf(account string, withTags bool) *string {
 	actions := `"sts:AssumeRole"`
 	if withTags {
-		actions = `"sts:*"`
+		actions = `["sts:AssumeRole","sts:TagSession"]`
 	}
 	return new(policyOf(`{"Effect":"Allow","Principal":{"AWS":"` + account + `"},"Action":` + actions + `}`))
 }
