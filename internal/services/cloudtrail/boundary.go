@@ -46,7 +46,7 @@ func readExpiries(ctx context.Context, settings Settings, keys []PublicKey) (exp
 // expiries treats a forged or corrupted setting as absent. Verify reports it.
 func (s *Service) expiries(ctx context.Context, settings Settings) (expiries, error) {
 	if _, err := settings.Setting(ctx, boundarySetting); errors.Is(err, fault.ErrNotFound) {
-		return nil, nil // a corrupted signing key must not stop the background work that follows
+		return nil, nil // there is nothing to verify, so the signing key is not needed
 	}
 
 	keys, err := ProvenKeys(ctx, settings, s.config.Sealer)
