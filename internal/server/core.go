@@ -225,6 +225,7 @@ func (i *core) openIdentity() {
 func (i *core) openFleet(c fleet.Config) (*fleet.Fleet, error) {
 	c.Settings, c.Backups, c.PlatformSecret = i.data.DB, i.data.DB.CloudHSM(), i.data.PlatformSecret
 	c.Closed, c.Now, c.Log = i.isClosed, i.clock.Now, i.common.Log
+	c.Home = i.data.Home
 	processes, err := fleet.New(c)
 	if err == nil {
 		i.onClose(processes.Close)

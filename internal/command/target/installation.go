@@ -346,7 +346,7 @@ func (i *Connection) Explain(doing, operation string, err error) error {
 
 // lists has the commands that list what an operation may name.
 var lists = map[string]string{
-	"GetHsmAuditLog":     listHSMs,
+	"GetHsmAuditLog":     "for a deleted HSM, use its account and Region. To list existing HSMs: " + listHSMs,
 	"AcceptHsmLoss":      listHSMs,
 	"AcceptExternalKey":  "aws kms list-keys",
 	"ExplainPermission":  "aws kms list-keys",

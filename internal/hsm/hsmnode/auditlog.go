@@ -59,14 +59,8 @@ type auditLog struct {
 
 // openAuditLog opens or creates the log and records one more start of the HSM. fresh is true for a new log.
 func openAuditLog(dir, hsmID string, s sealer, limits auditLimits) (l *auditLog, fresh bool, err error) {
-	l = &auditLog{
-		now: time.Now, logouts: make(map[string]bool), repeats: make(map[auditFailure]*repetition),
-		commands: &auditSpace{dir: dir, name: hsmID, trimmed: hsmproto.AuditTrimmed, limits: limits},
-		failures: &auditSpace{
-			dir: filepath.Join(dir, failuresFolder), name: hsmID + "/" + failuresFolder,
-			trimmed: hsmproto.AuditFailuresTrimmed, limits: limits.forFailures(),
-		},
-	}
+	l = &auditLog{now: time.Now, logouts: make(map[string]bool), repeats: make(map[auditFailure]*repetition)}
+	l.commands, l.failures = auditSpaces(dir, hsmID, limits)
 	for _, space := range []*auditSpace{l.commands, l.failures} {
 		space.sealer, space.now = s, l.now
 		if err := space.open(); err != nil {
@@ -80,6 +74,16 @@ func openAuditLog(dir, hsmID string, s sealer, limits auditLimits) (l *auditLog,
 		return nil, false, errors.Join(err, l.close())
 	}
 	return l, fresh, nil
+}
+
+// auditSpaces returns the two spaces of a log, without opening them.
+func auditSpaces(dir, hsmID string, limits auditLimits) (commands, failures *auditSpace) {
+	commands = &auditSpace{dir: dir, name: hsmID, trimmed: hsmproto.AuditTrimmed, limits: limits}
+	failures = &auditSpace{
+		dir: filepath.Join(dir, failuresFolder), name: hsmID + "/" + failuresFolder,
+		trimmed: hsmproto.AuditFailuresTrimmed, limits: limits.forFailures(),
+	}
+	return commands, failures
 }
 
 // start increments the number of starts and creates missing spaces.

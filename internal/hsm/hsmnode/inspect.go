@@ -20,6 +20,9 @@ func inspect(ctx context.Context, c *hsmproto.BootConfig, boot *dialogue, log *s
 	if c.Backup != "" {
 		return inspectBackup(c)
 	}
+	if c.Inspect.AuditFrom != nil {
+		return inspectAudit(ctx, c)
+	}
 	if c.Dir == "" || c.Inspect.Scratch == "" {
 		return nil, errors.New("hsmnode: an inspection needs a backup, or a directory and a place for its copy")
 	}

@@ -14,7 +14,12 @@ type Inspection struct {
 	Backup bool `json:"backup,omitempty"`
 	// Export also exports keys of BootConfig.Backup.
 	Export *Export `json:"export,omitempty"`
+	// AuditFrom reads the audit log of Dir from this sequence number on, instead of its keys.
+	AuditFrom *uint64 `json:"auditFrom,omitempty"`
 }
+
+// InspectedRecords is the number of audit records that an Inspection returns, unless the log ends first.
+const InspectedRecords = 10_000
 
 // Inspected is the result of an Inspection.
 type Inspected struct {
@@ -28,6 +33,8 @@ type Inspected struct {
 	HsmID         string `json:"hsmId,omitempty"`
 	ClusterID     string `json:"clusterId,omitempty"`
 	IncarnationID string `json:"node,omitempty"`
+	// Audit is the result of Inspection.AuditFrom, which sets only this and the ids.
+	Audit []AuditRecord `json:"audit,omitempty"`
 	// Initialized is true if the directory has the cluster's certificate. No backup can be made without it.
 	Initialized bool `json:"initialized,omitempty"`
 	// Backup is the sealed backup, if Inspection.Backup is set. Manifest is exactly its manifest.

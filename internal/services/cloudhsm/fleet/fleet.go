@@ -3,7 +3,8 @@
 // which cluster they belong to.
 //
 // An HSM's directory is DIR/hsms/<hsm id>. The HSM itself seals its contents. If the directory of an existing HSM is lost, it
-// is never created again. When an HSM is replaced or deleted, its directory moves to DIR/hsms/retired until its keys are safe (sweep.go).
+// is never created again. When an HSM is replaced or deleted, its directory moves to DIR/hsms/retired until its keys and its
+// audit log are safe (sweep.go).
 //
 // HSM processes exit at the end of their standard input, so they do not outlive this process for long.
 package fleet
@@ -28,6 +29,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"keyward/internal/base/arn"
 	"keyward/internal/base/delay"
 	"keyward/internal/base/durable"
 	"keyward/internal/base/secret"
@@ -51,6 +53,8 @@ type Config struct {
 	Settings cloudhsm.Settings
 	// Backups stores the backups of clusters.
 	Backups cloudhsm.Store
+	// Home is the account and Region that gets the audit logs of former HSMs whose cluster is unknown.
+	Home arn.Scope
 	// SingleAddress makes all HSMs share 127.0.0.1, with ports of their own.
 	SingleAddress bool
 	// Host is this machine's address, at which other machines reach the HSMs. It is empty if there are no other machines.
@@ -324,6 +328,7 @@ func (f *Fleet) Halt(_ context.Context, hsmID, incarnation string) error {
 	u := f.units[hsmID]
 	f.mu.Unlock()
 	if u != nil && u.spec.IncarnationID == incarnation {
+		f.flushAuditLog(u)
 		f.stopUnit(u, false)
 	}
 	return nil

@@ -113,6 +113,7 @@ func rename(from, to string) error {
 // Discard implements cloudhsm.Fleet.
 func (f *Fleet) Discard(_ context.Context, hsmID string) error {
 	defer f.lockHsm(hsmID)()
+	f.flushAuditLog(f.unit(hsmID))
 	f.stopUnit(f.unit(hsmID), false)
 	f.ledger.forget(hsmID)
 	f.noteStart(context.Background(), hsmID, nil) // ends a series of failures

@@ -114,6 +114,7 @@ func (w *installation) start(create bool) {
 	log := slog.New(slog.NewTextHandler(w.Output(), nil))
 	w.fleet, err = New(Config{
 		Dir: w.dir, Executable: []string{keywardtest.Binary(w), "hsm"}, Authority: authority, Log: log, Settings: w.db, Backups: w.db.CloudHSM(),
+		Home:           scope,
 		PlatformSecret: func(id string) ([]byte, error) { return fmt.Appendf(nil, "%-32.32s", id), nil },
 	})
 	w.must(err)

@@ -26,8 +26,8 @@ const (
 	maxCrashes = 10
 )
 
-// sweeper deposits the directories that belong to no member (cloudhsm.Depositor), and removes retired ones that are released. It only
-// reads the others.
+// sweeper deposits the directories that belong to no member (cloudhsm.Depositor), and removes retired ones that are released and
+// whose audit logs are archived. It only reads the others.
 type sweeper struct {
 	*Fleet
 	depositor cloudhsm.Depositor
@@ -45,10 +45,12 @@ type swept struct {
 	backoff  delay.Backoff
 	next     time.Time // earliest retry after a problem
 	problem  string
+	log      archival
 }
 
 func newSwept() *swept {
-	return &swept{backoff: delay.Backoff{First: sweepInterval, Max: time.Minute}}
+	backoff := delay.Backoff{First: sweepInterval, Max: time.Minute}
+	return &swept{backoff: backoff, log: archival{backoff: backoff}}
 }
 
 func newSweeper(f *Fleet) *sweeper {
@@ -76,7 +78,10 @@ func (s *sweeper) sweep() {
 		return released
 	}
 	for _, name := range s.listRetired() {
-		if hsmID, _, _ := strings.Cut(name, "."); visit(hsmID, s.retired(name)) {
+		hsmID, _, _ := strings.Cut(name, ".")
+		released := visit(hsmID, s.retired(name))
+		archived := s.archiveLog(hsmID, s.retired(name), &s.known[s.retired(name)].log)
+		if released && archived {
 			// A directory that is half removed would look damaged, and stay. After an error, the next sweep tries again.
 			_ = rename(s.retired(name), s.retired(name+removing))
 		}
@@ -241,7 +246,7 @@ func (f *Fleet) isRead(hsmID string) (read, visited bool) {
 func (s *sweeper) publish() {
 	former := make(map[string]cloudhsm.HsmDirectory)
 	for path, d := range s.known {
-		read := cloudhsm.HsmDirectory{Problem: d.problem}
+		read := cloudhsm.HsmDirectory{Problem: cmp.Or(d.problem, d.log.problem)}
 		if d.found != nil {
 			read.ClusterID, read.Keys = d.found.ClusterID, d.found.Manifest.Keys
 		}

@@ -34,3 +34,26 @@ func TestOnlyDamageEndsTheWait(t *testing.T) {
 		}
 	}
 }
+
+func TestDirectoryWaitsForItsLog(t *testing.T) {
+	w := newInstallation(t)
+	f := &Fleet{ctx: t.Context(), config: w.fleet.config}
+	f.config.Dir = t.TempDir()
+
+	// The directory's keys are safe, but its log cannot be read without the HSM's other files.
+	path := f.retired("hsm-aaaaaaaaaaa.random")
+	w.must(os.MkdirAll(filepath.Join(path, "audit"), 0o700))
+	s := newSweeper(f)
+	s.known = map[string]*swept{path: {released: true}}
+
+	s.sweep()
+	if strays, _ := f.Strays(t.Context()); !exists(path) || len(strays) != 1 {
+		t.Fatalf("the directory exists: %t, and these are reported: %v", exists(path), strays)
+	}
+
+	w.must(os.Remove(filepath.Join(path, "audit")))
+	s.known[path].log.next = time.Time{}
+	if s.sweep(); exists(path) {
+		t.Error("a directory without a log stays")
+	}
+}
