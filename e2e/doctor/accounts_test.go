@@ -127,8 +127,9 @@ func (p *patient) wantScope(fired *alert, broken team) {
 	}
 
 	p.sh(fmt.Sprintf(`store=%s account=%s region=%s
-		keyward doctor --json | jq -e --arg store $store \
-			'[.otherScopes[].unusableKeyStores[]?.id] == [$store] and .status == "well"'
+		fails 1 keyward doctor --json >report.json
+		jq -e --arg store $store '[.otherScopes[].unusableKeyStores[]?.id] == [$store]' report.json
+		keyward doctor --region $AWS_REGION
 		fails 1 keyward doctor --key-store $store --json >report.json
 		jq -e --arg scope "$account $region" '.account + " " + .region == $scope' report.json`,
 		broken.store, broken.account, broken.region))
@@ -302,4 +303,20 @@ func TestLoginStaysInItsAccount(t *testing.T) {
 		p.sh("CLOUDHSM_ROLE=admin CLOUDHSM_PIN=admin:operators-own keyward doctor --key-store " + m.store)
 	}
 	p.survey("", 0)
+}
+
+func TestFailuresElsewhereSetTheExitStatus(t *testing.T) {
+	p, m := hostWithTeam(t)
+
+	// A request that is rightly rejected is no failure.
+	p.sh(m.as() + `aws kms create-key --query KeyMetadata.KeyId --output text >key
+		fails aws kms decrypt --ciphertext-blob fileb://key`)
+	p.sh(`keyward doctor --json | jq -e '[.otherScopes[].status] == ["well"]'`)
+
+	p.sh(m.as() + `aws kms disable-key --key-id $(cat key)
+		fails aws kms encrypt --key-id $(cat key) --plaintext fileb://key`)
+	t.Log(p.sh(`fails 1 keyward doctor`))
+	p.sh(`fails 1 keyward doctor --watch
+		keyward doctor --region $AWS_REGION
+		keyward doctor --account $(aws sts get-caller-identity --query Account --output text)`)
 }

@@ -33,7 +33,7 @@ type Report struct {
 	AfterRestore *RestoreAdvice `json:"afterRestore,omitempty"`
 	// Overloaded is set if a server was overloaded. The diagnosis then has shorter time limits.
 	Overloaded bool `json:"overloaded,omitempty"`
-	// OtherScopes are in use, but were not examined. Only the doctor fills them in. They do not affect Status.
+	// OtherScopes are the other accounts and Regions in use. Only the doctor fills them in.
 	OtherScopes []ScopeSummary `json:"otherScopes,omitempty"`
 	// Unchecked lists skipped optional checks, in addition to those of each key store.
 	Unchecked []Unknown `json:"unchecked,omitempty"`

@@ -5,12 +5,15 @@ import "slices"
 // CheckScopes is the name of the check that lists the accounts and Regions in use.
 const CheckScopes = "accounts"
 
-// ScopeSummary has the stored states and counts of an account and Region that was not examined.
+// ScopeSummary has the stored states and counts of an account and Region outside the report.
 type ScopeSummary struct {
 	Account           string             `json:"account"`
 	Region            string             `json:"region"`
 	UnusableKeyStores []UnusableKeyStore `json:"unusableKeyStores,omitempty"`
 	FailedCalls       int64              `json:"failedCalls,omitempty"` // during the FailureWindow
+
+	// Status counts towards the report's. It is empty if nothing fails, or if the operator chose another scope.
+	Status string `json:"status,omitempty"`
 }
 
 // UnusableKeyStore is a key store with keys that cannot be used.
@@ -21,7 +24,18 @@ type UnusableKeyStore struct {
 }
 
 // Fails reports whether the scope deserves a diagnosis of its own.
-func (s ScopeSummary) Fails() bool { return len(s.UnusableKeyStores) > 0 || s.FailedCalls > 0 }
+func (s ScopeSummary) Fails() bool {
+	return s.Status != StateWell && (len(s.UnusableKeyStores) > 0 || s.FailedCalls > 0)
+}
+
+// Judge returns the Status of a failing scope, given its own diagnosis. An unusable key store is an
+// outage even if the operator may not examine it.
+func (s ScopeSummary) Judge(examined Report) string {
+	if examined.Error != "" && len(s.UnusableKeyStores) > 0 {
+		return StateBroken
+	}
+	return examined.Status
+}
 
 // Survey is the result of `keyward doctor --all`. Its Report has what belongs to no account and Region,
 // and the status of the whole.

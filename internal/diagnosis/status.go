@@ -3,7 +3,7 @@ package diagnosis
 import "slices"
 
 // OverallStatus returns the value for Report.Status, from which the doctor derives its exit status.
-// Notes, optional checks and failures in other Regions do not affect it.
+// Notes and optional checks do not affect it.
 func (r Report) OverallStatus() string {
 	seen := map[string]bool{StateUnknown: r.Error != ""}
 
@@ -25,6 +25,10 @@ func (r Report) OverallStatus() string {
 		if changing || incomplete {
 			seen[StateUnknown] = true
 		}
+	}
+
+	for _, other := range r.OtherScopes {
+		seen[other.Status] = true
 	}
 
 	for _, status := range []string{StateBroken, StateAtRisk, StateUnknown} {

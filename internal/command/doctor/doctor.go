@@ -31,6 +31,7 @@ type Command struct {
 	All         bool   `group:"scope" xor:"store,key,account,way" help:"Examine every account and Region in use. Outside the management account, examine all Regions of your account."`
 	Account     string `group:"scope" xor:"account" help:"Examine this account. Requires keyward:OpenAccountSession, and with --fix also a seal." absent:"your own" placeholder:"NUMBER"`
 	Region      string `group:"scope" help:"Examine this Region." absent:"the shell's" placeholder:"REGION"`
+	OwnScope    bool   `hidden:""` // like --region, for setup, which a team's fault must not fail
 	JSON        bool   `name:"json" xor:"output" help:"Print the report as JSON."`
 	Production  bool   `help:"Also check production readiness, including TLS, backups, alerts and seals (the ways to unlock the root key)."`
 	Expirations bool   `help:"List all expiration dates, such as those of certificates, even if they are far in the future."`
@@ -67,7 +68,7 @@ func (*Command) Help() string {
 		"In a root shell, it examines the installed service. " +
 		"If you have the keyward:CheckInstallation permission, it also checks the seal, " +
 		"the last backup and the TLS certificate. " +
-		"It mentions other accounts and Regions that report a failure, but only --all examines them. " +
+		"Failures in other accounts and Regions count too, unless a flag selects the scope. " +
 		"The exit status is 0 if everything is healthy, 1 if a key store is broken or clients call an unusable key, " +
 		"3 if something is at risk, and 4 if a check could not be completed."
 }
@@ -107,7 +108,7 @@ func (c *Command) account(ctx context.Context, env *target.Env) (account aws.Con
 // once examines the key stores, and repairs them on demand.
 func (c *Command) once(ctx context.Context, env target.Env, account aws.Config) error {
 	hsms := c.hsms(env, account)
-	found, err := c.examine(ctx, account, hsms)
+	found, err := c.examine(ctx, env, account, hsms)
 	if err != nil {
 		c.printFailure(env, found, err)
 		return cli.ExitStatus(cli.StatusUnexamined)
@@ -186,7 +187,7 @@ const watchInterval = 3 * time.Second
 func (c *Command) watch(ctx context.Context, env target.Env, account aws.Config) error {
 	hsms := c.hsms(env, account)
 	for separator := ""; ; separator = "\n" {
-		found, err := c.examine(ctx, account, hsms)
+		found, err := c.examine(ctx, env, account, hsms)
 		if cli.IsTerminal(env.Stdout) {
 			separator = clearScreen
 		}
@@ -198,7 +199,9 @@ func (c *Command) watch(ctx context.Context, env target.Env, account aws.Config)
 		} else if err := c.print(env, found); err != nil {
 			return err
 		} else if isWell(found) {
-			return outcome(diagnosis.Report{Installation: found.Installation, Clusters: found.Clusters})
+			return outcome(diagnosis.Report{
+				Installation: found.Installation, Clusters: found.Clusters, OtherScopes: found.OtherScopes,
+			})
 		}
 		select {
 		case <-ctx.Done():
@@ -218,7 +221,20 @@ func isWell(found diagnosis.Report) bool {
 const clearScreen = "\x1b[H\x1b[2J"
 
 // outcome returns the exit status for a report, or nil if everything is well.
-func outcome(found diagnosis.Report) error { return exitStatus(found.OverallStatus()) }
+func outcome(found diagnosis.Report) error {
+	status := exitStatus(found.OverallStatus())
+
+	found.OtherScopes = nil
+	if status != nil && found.OverallStatus() == diagnosis.StateWell {
+		return elsewhereError{status}
+	}
+	return status
+}
+
+// elsewhereError is an exit status that only other accounts and Regions have caused.
+type elsewhereError struct{ error }
+
+func (e elsewhereError) Unwrap() error { return e.error }
 
 func exitStatus(status string) error {
 	switch status {
@@ -248,8 +264,10 @@ func (c *Command) hsms(env target.Env, account aws.Config) gather.HSMs {
 }
 
 // examine diagnoses the key stores and checks the installation.
-func (c *Command) examine(ctx context.Context, account aws.Config, hsms gather.HSMs) (diagnosis.Report, error) {
-	addOtherScopes := c.searchOtherScopes(ctx)
+func (c *Command) examine(
+	ctx context.Context, env target.Env, account aws.Config, hsms gather.HSMs,
+) (diagnosis.Report, error) {
+	addOtherScopes := c.searchOtherScopes(ctx, env)
 	addLockedKeys := c.searchLockedKeys(ctx, account)
 
 	found, err := c.diagnose(ctx, account, hsms, gather.Subject{Store: c.KeyStore, Key: c.Key})

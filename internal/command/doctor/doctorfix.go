@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -69,10 +70,12 @@ func (c *Command) fix(ctx context.Context, env target.Env, account aws.Config, h
 	if _, err := fmt.Fprintln(env.Stdout); err != nil {
 		return err
 	}
-	if err := c.once(ctx, env, account); err != nil {
-		return err
+
+	status := c.once(ctx, env, account)
+	if _, elsewhere := errors.AsType[elsewhereError](status); status != nil && !elsewhere {
+		return status
 	}
-	return verifyRepairs(ctx, env, repairs)
+	return cmp.Or(verifyRepairs(ctx, env, repairs), status)
 }
 
 // verifyRepairs returns the doctor's exit status unless each repaired key store passes a test.

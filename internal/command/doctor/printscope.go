@@ -37,31 +37,32 @@ func checkedScope(r diagnosis.Report) string {
 	return " in account " + cmp.Or(r.Account, "unknown") + ", Region " + r.Region
 }
 
-// otherScopeSection has an entry for each account and Region that was not examined, but reports a failure.
-func (p *printer) otherScopeSection(r diagnosis.Report) section {
+// otherScopeSections has a section for each other account and Region that reports a failure.
+func (p *printer) otherScopeSections(r diagnosis.Report) (all []section) {
 	failing, quiet := partition(r.OtherScopes, diagnosis.ScopeSummary.Fails)
 
-	s := section{state: diagnosis.LabelRemark}
-	if len(failing) > 0 {
-		s.state = stateElsewhere
+	for _, other := range failing {
+		all = append(all, section{
+			name:  "account " + other.Account + " in " + other.Region,
+			state: cmp.Or(other.Status, stateElsewhere),
+			print: func() {
+				p.paragraph()
+				p.heading("elsewhere", cmp.Or(other.Status, stateWarning),
+					scopeTitle(other.Account, other.Region)+": "+failuresOf(other))
+				p.command("             ", doctorCommand(p.data, other.Account, other.Region))
+			},
+		})
 	}
 
-	s.print = func() {
-		for _, other := range failing {
-			p.paragraph()
-			p.heading("elsewhere", stateWarning, scopeTitle(other.Account, other.Region)+": "+failuresOf(other))
-
-			p.command("             ", doctorCommand(p.data, other.Account, other.Region))
-		}
-
-		if len(quiet) > 0 {
+	if len(quiet) > 0 {
+		all = append(all, section{state: diagnosis.LabelRemark, print: func() {
 			p.paragraph()
 			p.heading("elsewhere", diagnosis.LabelUnchecked, fmt.Sprintf(
 				"not checked: %s without a reported failure. To examine every account and Region:", countScopes(len(quiet))))
 			p.command("             ", doctorCommand(p.data, "", "", "--all"))
-		}
+		}})
 	}
-	return s
+	return all
 }
 
 func failuresOf(s diagnosis.ScopeSummary) string {

@@ -12,7 +12,7 @@ import (
 // stateWarning marks what needs attention, but does not affect the exit status.
 const stateWarning = "warning"
 
-// stateElsewhere marks failures outside of the examined account and Region.
+// stateElsewhere marks failures outside of the account and Region that a flag has selected.
 const stateElsewhere = "elsewhere"
 
 // byUrgency lists states, the most urgent first. All other states are notes.
@@ -84,9 +84,8 @@ func (p *printer) sections(r diagnosis.Report) []section {
 		all = append(all, section{state: stateWarning, print: func() { p.warning(text) }})
 	}
 
-	all = append(all,
-		p.otherScopeSection(r),
-		section{print: func() { p.failures(minor) }})
+	all = append(all, p.otherScopeSections(r)...)
+	all = append(all, section{print: func() { p.failures(minor) }})
 	for _, u := range clients.Unknown {
 		all = append(all, section{print: func() { p.unseen(u) }})
 	}

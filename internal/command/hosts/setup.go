@@ -119,7 +119,7 @@ func examineService(ctx context.Context, env cli.Env, brief bool) error {
 		return err
 	}
 
-	env.Args = []string{"doctor", "--production", "--no-hsm-login"}
+	env.Args = []string{"doctor", "--production", "--no-hsm-login", "--own-scope"}
 	run := env.Run
 	if brief {
 		run = runBriefDoctor
