@@ -79,6 +79,10 @@ func TestDamagedKeys(t *testing.T) {
 		t.Fatal("damaged material decrypts")
 	}
 
+	if _, err := i.KMS().DisableKey(ctx, &kms.DisableKeyInput{KeyId: badName}); err == nil {
+		t.Fatal("a change has erased the unreadable part of a record")
+	}
+
 	made := lastBackup(t, i)
 	prints(`fails 75 night; fails 75 night; echo $(ls files | wc -l) files`, "3 files",
 		*disabled+": its key material", *rotated+": its key material", *badPolicy+": its policy", *badID+": its key material", *unreadable+": its record",

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"slices"
 
 	"keyward/internal/services/kms/keys"
 )
@@ -26,8 +25,7 @@ func (db *DB) EachKey(ctx context.Context, id string, visit func(FoundKey)) erro
 			if err != nil {
 				return err
 			}
-			details, _ := textOf(r.values[slices.Index(keyTable.columns, "details")]) // decode reports another type
-			k.Readable = keyTable.decode(r, k.Key) == nil && unmarshalKnown(details, new(keyDetails)) == nil
+			k.Readable = keyTable.decode(r, k.Key) == nil && !k.Incomplete
 			visit(k)
 		}
 		return nil
@@ -43,7 +41,7 @@ func (db *DB) EachKey(ctx context.Context, id string, visit func(FoundKey)) erro
 	return visitAll(v, rows)
 }
 
-// unmarshalKnown refuses unknown names, because a flipped bit in a name would hide its value. Servers accept them from later releases.
+// unmarshalKnown refuses unknown names, because a flipped bit in a name would hide its value.
 func unmarshalKnown(text []byte, v any) error {
 	if !json.Valid(text) { // a Decoder ignores what follows the value
 		return errors.New("invalid JSON")

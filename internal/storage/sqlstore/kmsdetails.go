@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"database/sql/driver"
 	"encoding/json"
+	"fmt"
 	"regexp"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -48,6 +49,11 @@ type detailsColumn keys.Key
 
 // Value implements driver.Valuer.
 func (k *detailsColumn) Value() (driver.Value, error) {
+	if k.Incomplete {
+		return nil, damaged{fmt.Errorf("the record of key %s is corrupted, and a change would erase a part of it; "+
+			"repair it with: keyward admin restore-keys --file BACKUP --key %[1]s", k.ID)}
+	}
+
 	d := keyDetails{
 		PendingWindow: k.PendingWindow, Settles: millis(k.Settles), Settled: k.Settled, Bound: k.Bound,
 		Rotation: rotationDetails{
@@ -65,10 +71,19 @@ func (k *detailsColumn) Value() (driver.Value, error) {
 
 // Scan implements sql.Scanner.
 func (k *detailsColumn) Scan(v any) error {
-	var d keyDetails
-	if err := asJSON(&d).Scan(v); err != nil {
+	text, err := textOf(v)
+	if err != nil {
 		return err
 	}
+
+	var d keyDetails
+	if k.Incomplete = unmarshalKnown(text, &d) != nil; k.Incomplete {
+		d = keyDetails{}
+		if err := json.Unmarshal(text, &d); err != nil {
+			return err
+		}
+	}
+
 	k.PendingWindow, k.Settles, k.Settled, k.Bound = d.PendingWindow, fromMillis(d.Settles), d.Settled, d.Bound
 	k.Managed = d.Managed
 	r := &d.Rotation

@@ -44,7 +44,8 @@ func TestDirectoryWaitsForItsLog(t *testing.T) {
 	path := f.retired("hsm-aaaaaaaaaaa.random")
 	w.must(os.MkdirAll(filepath.Join(path, "audit"), 0o700))
 	s := newSweeper(f)
-	s.known = map[string]*swept{path: {released: true}}
+	s.known = map[string]*swept{path: newSwept()}
+	s.known[path].released = true
 
 	s.sweep()
 	if strays, _ := f.Strays(t.Context()); !exists(path) || len(strays) != 1 {

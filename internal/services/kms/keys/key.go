@@ -47,6 +47,10 @@ type Key struct {
 	PrimaryRegion string
 	// Format is that of new ciphertexts. It is zero unless HasFormat.
 	Format Format
+
+	// Incomplete is set if a part of the stored record is unreadable. Such a key cannot be stored,
+	// because that would erase the part, which may be earlier key material.
+	Incomplete bool
 }
 
 // ARN returns the ARN of the key.
