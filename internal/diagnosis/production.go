@@ -8,7 +8,7 @@ import (
 
 // Names of the checks of ExamineProduction, besides CheckCertificate. They follow docs/operations/production.md.
 const (
-	CheckMode       = "mode"     // are the features for tests off?
+	CheckMode       = "mode"     // is it a real installation?
 	CheckSeal       = "seal"     // is the seal away from the data?
 	CheckSpare      = "spare"    // is there a second seal?
 	CheckNightly    = "nightly"  // is there a recent backup file?
@@ -32,6 +32,7 @@ const (
 // Setup is what a process knows about the points of docs/operations/production.md.
 type Setup struct {
 	Dev        bool   `json:"dev,omitempty"`
+	ForTests   bool   `json:"forTests,omitempty"`   // the installation is marked as a test
 	Temporary  bool   `json:"temporary,omitempty"`  // it is `keyward dev`
 	Proxied    bool   `json:"proxied,omitempty"`    // it trusts a proxy, which may end TLS
 	SealBeside string `json:"sealBeside,omitempty"` // the file of a seal in the data directory
@@ -98,6 +99,9 @@ func Remarks(f InstallationFacts) (all []Check) {
 	if slices.ContainsFunc(f.Processes, func(p Process) bool { return p.Dev }) {
 		return nil
 	}
+	if slices.ContainsFunc(f.Processes, func(p Process) bool { return p.ForTests }) {
+		all = append(all, remark(CheckMode, "this is a test installation, so keep real keys in another one"))
+	}
 	for _, p := range f.Processes {
 		if p.SealBeside != "" {
 			all = append(all, remark(CheckSeal, "the seal is in the data directory, so a copy of that directory reveals all keys"))
@@ -128,8 +132,9 @@ func remark(name, text string) Check {
 
 // checkSetup returns the checks of one process.
 func (f InstallationFacts) checkSetup(p Process) (all []Check) {
-	if p.Dev {
-		all = append(all, atRisk(CheckMode, "Development mode is enabled.", Step{Purpose: "Restart keyward without --dev."}))
+	if p.ForTests || p.Dev {
+		all = append(all, atRisk(CheckMode, "This is a test installation.",
+			Step{Purpose: "For production, create a new installation without --dev."}))
 	}
 	switch {
 	case !p.CertificateEnd.IsZero(): // ExamineInstallation has this check

@@ -81,12 +81,18 @@ func ChangeRecords(ctx context.Context, c Config, rows []sqlstore.BadRow, remove
 	return nil
 }
 
-// recordsEvent returns the event of a repair.
-func (i *Installation) recordsEvent(ctx context.Context, name string, rows []sqlstore.BadRow) *audit.Event {
+// HomeEvent is Event for a command, which has not read the installation's home.
+func (i *Installation) HomeEvent(ctx context.Context, name string) *audit.Event {
 	event := i.Event(name)
 	if home, err := i.storedHome(sqlstore.WithoutChecks(ctx)); err == nil && plausibleHome(home) { // otherwise the assumed one must do
 		event.Caller.Account, event.Region = home.Account, home.Region
 	}
+	return event
+}
+
+// recordsEvent returns the event of a repair.
+func (i *Installation) recordsEvent(ctx context.Context, name string, rows []sqlstore.BadRow) *audit.Event {
+	event := i.HomeEvent(ctx, name)
 	var names []string
 	for _, row := range rows {
 		names = append(names, row.Hash+" "+row.String())

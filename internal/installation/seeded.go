@@ -6,8 +6,8 @@ import (
 	"keyward/internal/base/durable"
 )
 
-// seededFile exists in a data directory that has been started with a seed file, or was created by
-// a configuration file for tests. Releases up to 0.6.0 do not write it.
+// seededFile exists in a data directory that has been started with a seed file. Releases up to
+// 0.6.0 do not write it.
 const seededFile = "seeded"
 
 // MarkSeeded makes Seeded return true.

@@ -36,7 +36,8 @@ func (i *Installation) RecordsFingerprint(ctx context.Context) (sqlstore.Fingerp
 // isConfiguration reports whether a change of a setting is worth a backup.
 func isConfiguration(setting string) bool {
 	return sealedsetting.Is(setting) || setting == EnclaveRootsSetting ||
-		setting == sqlstore.ReplacementSetting || setting == cloudtrail.LimitsSetting
+		setting == sqlstore.ReplacementSetting || setting == cloudtrail.LimitsSetting ||
+		setting == sqlstore.TestMarkSetting
 }
 
 // readVersion scans the database. manifests are those of the running clusters.

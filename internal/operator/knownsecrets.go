@@ -21,7 +21,7 @@ func admitSecret(secrets KnownSecrets) error {
 		return nil
 	}
 	return fault.New("UnsupportedOperationException",
-		"Predefined key material and access keys are accepted only while keyward runs with --dev, or from a seed file at startup.")
+		"Predefined key material and access keys are accepted only while keyward runs with --dev.")
 }
 
 func (s *KeyService) createKey(ctx context.Context, c *operation.Call, in *CreateKeyInput) (*awskms.CreateKeyOutput, error) {

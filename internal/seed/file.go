@@ -37,7 +37,7 @@ type File struct {
 type User struct {
 	place
 	Name      string    `seed:"name,required" pattern:"[A-Za-z0-9_+=,.@-]{1,64}" form:"up to 64 letters, digits and _+=,.@-" help:"the user's name"`
-	AccessKey AccessKey `seed:"accessKey" help:"a fixed access key for the user, so that the credentials are the same in every installation"`
+	AccessKey AccessKey `seed:"accessKey" help:"a fixed access key for the user, for tests only, so that the credentials are the same in every installation"`
 	Policies  []string  `seed:"policies" pattern:"[A-Za-z0-9_+=,.@-]{1,128}|arn:aws:iam::.+:policy/.+" form:"the name of a policy of AWS, such as ReadOnlyAccess, or the ARN of a policy" help:"the managed policies to attach to the user; unlisted policies are detached"`
 	Policy    Document  `seed:"policy" help:"the user's inline policy, as an object or as JSON text"`
 }
@@ -45,8 +45,8 @@ type User struct {
 // AccessKey is an access key with a known secret.
 type AccessKey struct {
 	place
-	ID     string       `seed:"id,required" pattern:"[A-Za-z0-9_.-]{1,128}" form:"up to 128 letters, digits and _.-, such as AKIAEXAMPLEAPP000001" help:"AWS_ACCESS_KEY_ID; 16 or more letters, digits and _, unless keyward runs with --dev"`
-	Secret secret.Bytes `seed:"secret,required" pattern:"[!-~]{1,128}" form:"up to 128 letters, digits and punctuation marks" help:"AWS_SECRET_ACCESS_KEY; 16 or more characters, unless keyward runs with --dev"`
+	ID     string       `seed:"id,required" pattern:"[A-Za-z0-9_.-]{1,128}" form:"up to 128 letters, digits and _.-, such as AKIAEXAMPLEAPP000001" help:"AWS_ACCESS_KEY_ID"`
+	Secret secret.Bytes `seed:"secret,required" pattern:"[!-~]{1,128}" form:"up to 128 letters, digits and punctuation marks" help:"AWS_SECRET_ACCESS_KEY"`
 }
 
 // Role is an IAM role.

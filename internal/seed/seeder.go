@@ -34,8 +34,7 @@ type Seeder struct {
 	stores   map[string]string // IDs of key stores by name
 	external []string          // names of the external key stores among them
 
-	dev          bool // the installation runs with --dev
-	takesSecrets bool // it accepts new known secrets
+	dev bool // the installation runs with --dev
 
 	mu        sync.Mutex // protects the fields below
 	found     Mistakes
@@ -82,7 +81,7 @@ func (s *Seeder) operator(region string) *operatorclient.Client {
 
 // Check compares the file with the installation and changes nothing. It returns a *Mistakes if the file asks for something that cannot be
 // changed, or names something that does not exist. starting means that the installation starts with this file: it creates the file's key
-// stores before Apply, and takes known secrets.
+// stores before Apply.
 func (s *Seeder) Check(ctx context.Context, starting bool) error {
 	return short(s.check(ctx, starting))
 }
@@ -100,7 +99,6 @@ func (s *Seeder) check(ctx context.Context, starting bool) (err error) {
 		return access(err)
 	}
 	s.dev = aws.ToBool(clock.Movable)
-	s.takesSecrets = starting || s.dev
 	for _, store := range s.file.KeyStores {
 		if s.stores[store.Name] == "" && !starting {
 			s.note(store.line("name"), "key store %s does not exist, and a seed file creates key stores only at "+
@@ -142,9 +140,9 @@ func (s *Seeder) eachKey(ctx context.Context, do func(context.Context, *Key) err
 
 // checkNewSecret notes a known secret that the installation lacks and would refuse.
 func (s *Seeder) checkNewSecret(line int, field string) {
-	if !s.takesSecrets {
-		s.note(line, "%s: after startup, keyward accepts new secrets from a file only with --dev; "+
-			"restart it with --dev, or remove this field", field)
+	if !s.dev {
+		s.note(line, "%s: only a test installation that runs with --dev accepts secrets from a file; "+
+			"remove this field, or apply the file to such an installation", field)
 	}
 }
 

@@ -64,10 +64,6 @@ func (s *Seeder) checkUser(ctx context.Context, u *User) error {
 	if err := s.checkManaged(ctx, u.line("policies"), u.Policies); err != nil || u.AccessKey.ID == "" {
 		return err
 	}
-	if identity.Guessable(u.AccessKey.ID, u.AccessKey.Secret) && !s.dev {
-		s.note(u.line("accessKey"), "accessKey: it can be guessed, so only keyward with --dev accepts it; start keyward with --dev, "+
-			"or write an id of 16 or more letters and digits, and a secret of 16 or more characters")
-	}
 	switch owner, wrongSecret, err := s.compareAccessKey(ctx, u.AccessKey); {
 	case err != nil:
 		return err

@@ -7,13 +7,17 @@ import (
 	"keyward/internal/installation"
 )
 
-// Check validates the configuration and the files that it specifies. It writes nothing, opens no
-// port and contacts no other system.
+// Check validates the configuration and the files that it specifies. It writes nothing and opens no
+// port. It reads the database only for test features, and contacts no other system.
 func (c Config) Check(ctx context.Context) error {
 	if err := c.validate(); err != nil {
 		return err
 	}
-	if _, err := c.readSeeds(); err != nil {
+	seeds, err := c.readSeeds()
+	if err != nil {
+		return err
+	}
+	if err := c.checkTestFeatures(ctx, seeds); err != nil {
 		return err
 	}
 
@@ -27,6 +31,9 @@ func (c Config) Check(ctx context.Context) error {
 // Check is like Config.Check, for a node.
 func (c NodeConfig) Check(ctx context.Context) error {
 	if err := c.validate(); err != nil {
+		return err
+	}
+	if err := c.checkTestFeatures(ctx); err != nil {
 		return err
 	}
 	return installation.Config{Database: c.Database, SealConfig: c.SealConfig}.CheckSeal(ctx)

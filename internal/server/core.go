@@ -96,7 +96,7 @@ type core struct {
 	readyLog     *slog.Logger      // for failures of readiness checks
 	writes       eventWrites
 	changes      *console.Changes
-	seeding      atomic.Bool // this process applies a seed file, see knownSecrets
+	forTests     bool        // the installation has the mark of package testmark
 	caches       wire.Caches // nil if only this process changes the database
 
 	loader *preload.Loader // nil without a grace for outages of the database
@@ -164,6 +164,9 @@ func (i *core) openData(ctx context.Context, c installation.Config, o installati
 		return err
 	}
 	i.onClose(i.data.Close)
+	if err := i.settleKind(ctx); err != nil {
+		return err
+	}
 	i.data.LogInUse(ctx)
 	i.badRecords = selfcheck.WatchRecords(i.data, i.common.Log, i.calls.IsClosed)
 	i.badRecords.ResetSettings(ctx)

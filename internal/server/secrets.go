@@ -11,7 +11,7 @@ import (
 type knownSecrets struct{ *core }
 
 // Accepted implements operator.KnownSecrets.
-func (k knownSecrets) Accepted() bool { return k.common.Dev || k.seeding.Load() }
+func (k knownSecrets) Accepted() bool { return k.common.Dev }
 
 // Since implements operator.KnownSecrets.
 func (k knownSecrets) Since(ctx context.Context) (time.Time, error) {

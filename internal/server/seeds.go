@@ -23,8 +23,6 @@ func (i *standalone) applySeeds(ctx context.Context, f *seed.File) error {
 	if f == nil {
 		return nil
 	}
-	i.seeding.Store(true)
-	defer i.seeding.Store(false)
 	i.config.Progress("applying "+i.config.Seed, 0)
 	seeder := seed.New(i.config.Seed, f, i.asAdministrator(), i.config.Log)
 	if err := seeder.Check(ctx, true); err != nil {

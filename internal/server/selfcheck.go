@@ -49,6 +49,7 @@ func (i *core) describe(ctx context.Context, p *diagnosis.Process) {
 	}
 	p.Endings = i.ownEndings()
 	p.Setup = diagnosis.Setup{Dev: i.common.Dev, Temporary: i.common.isDevCommand(), Proxied: len(i.common.TrustedProxies) > 0}
+	p.ForTests = i.forTests
 }
 
 func (i *core) nodeName() string {

@@ -189,6 +189,9 @@ func (n *node) startWork() {
 }
 
 func (n *node) openData(ctx context.Context) error {
+	if err := n.config.checkTestFeatures(ctx); err != nil {
+		return err
+	}
 	options := installation.Options{Listen: n.config.Listen, OutageDir: n.config.OutageDir, NoInit: n.config.NoInit}
 	if err := n.core.openData(ctx, installation.Config{Database: n.config.Database}, options); err != nil {
 		return err

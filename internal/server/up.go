@@ -31,6 +31,9 @@ func Run(ctx context.Context, c Config, ready func(Endpoint)) (err error) {
 	if err != nil {
 		return err
 	}
+	if err := c.checkTestFeatures(ctx, seeds); err != nil {
+		return err
+	}
 	if c.PlainHTTP {
 		c.Log.Warn("--plain-http: keys and plaintexts cross the network unencrypted; use this installation only for tests", "listen", c.Listen)
 	}

@@ -167,7 +167,7 @@ func Run(ctx context.Context, options Options) (result Result, err error) {
 func (h *host) plan(ctx context.Context) error {
 	for _, stage := range []func(context.Context) error{
 		h.checkHost, h.planDestination, h.checkDestination, h.planRestore, h.checkFormerNodes,
-		h.askNames, h.planSettings, h.planSeal,
+		h.checkKind, h.askNames, h.planSettings, h.planSeal,
 		h.checkSettings, h.checkPort, h.checkDatabase, h.checkDatabaseChange,
 		h.planPassphrase, h.confirm, h.askPassphrase,
 	} {

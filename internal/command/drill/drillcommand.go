@@ -218,7 +218,10 @@ func (d *drillSession) requireRehearsal(ctx context.Context) error {
 		return err
 	}
 	if !aws.ToBool(clock.Movable) {
-		return cli.Hinted(errors.New("drills cause real failures, so they require a server started with --dev"), terminal.Command("keyward", "up", "--dev", "--data", d.Dir))
+		return cli.Hinted(
+			errors.New("drills cause real failures, so they require a test installation that runs with --dev"),
+			cli.StartRehearsal(),
+		)
 	}
 	return nil
 }

@@ -25,7 +25,7 @@ import (
 // endpointFlags are the flags that `keyward up` and `keyward serve` share.
 type endpointFlags struct {
 	Listen       string        `group:"network" help:"The API's address and port. Addresses other than loopback require TLS." default:"127.0.0.1:4766" placeholder:"ADDR" setting:"address"`
-	Dev          bool          `group:"test" help:"Enable test features: \"clock advance\", \"attest\", drills, dummy credentials, LocalStack tags, fixed secrets in \"admin seed\", and policies that refer to nonexistent accounts." setting:"test-only"`
+	Dev          bool          `group:"test" help:"Enable test features: \"clock advance\", \"attest\", drills, dummy credentials, LocalStack tags, secrets in seed files, and policies that refer to nonexistent accounts. On the first startup, this creates a test installation. Real installations reject it." setting:"test-only"`
 	Region       string        `group:"accounts" help:"The installation's home Region, which is the default in its credential files. Clients can use any Region. Cannot be changed after the first startup." absent:"us-east-1" placeholder:"REGION" setting:"permanent"`
 	Account      string        `group:"accounts" help:"The 12-digit ID of the management account. Cannot be changed after the first startup." absent:"111122223333" placeholder:"NUMBER" setting:"permanent"`
 	Organization string        `group:"accounts" help:"The organization ID of all accounts, for conditions such as aws:PrincipalOrgID. The ID is stored and applies to all nodes." absent:"generated on first startup" placeholder:"ID"`

@@ -59,7 +59,8 @@ func (c *ServeCommand) Run(ctx context.Context, env cli.Env) error {
 		OutageGrace: c.OutageGrace, OutageDir: c.OutageDir, EndpointDir: c.EndpointDir, NoInit: c.NoInit,
 	}
 	if c.Check {
-		return c.Settings.Report(env, config.Check(ctx))
+		err := c.Settings.Report(env, config.Check(ctx))
+		return cli.AddHint(err, c.testFeaturesHint(err))
 	}
 	if err := c.guardDirectories(env, log); err != nil {
 		return err
@@ -89,7 +90,7 @@ func (c *ServeCommand) hint(ctx context.Context, err error) string {
 	case errors.Is(err, installation.ErrUsedByUp):
 		return "keyward up --data DIR, with that installation's data directory; for new nodes, choose an empty database"
 	default:
-		return c.endpointFlags.hint(err)
+		return cmp.Or(c.testFeaturesHint(err), c.endpointFlags.hint(err))
 	}
 }
 

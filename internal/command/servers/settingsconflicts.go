@@ -9,36 +9,25 @@ import (
 	"keyward/internal/installation"
 )
 
-// dropTestSettings ignores the file's seed and dev if the file was written for another data
-// directory. After "source DIR/env", KEYWARD_DATA would otherwise redirect a test configuration,
-// with its publicly known secrets, to a real installation.
-func (c *UpCommand) dropTestSettings(ctx context.Context) {
+// dropForeignSeed ignores the file's seed if the file was written for another data directory. After
+// "source DIR/env", KEYWARD_DATA would otherwise redirect it to a real installation, where even a
+// seed file without secrets would replace policies and aliases.
+func (c *UpCommand) dropForeignSeed(ctx context.Context) {
 	effective := c.Settings.Effective
 	data := effective["data"]
+	seed := effective["seed"]
 	redirected := data.Source == settings.FromEnvironment && !daemon.Includes(data, data.From(settings.FromFile).Values)
-	seed := c.Seed != "" && effective["seed"].Source == settings.FromFile
-	dev := c.Dev && effective["dev"].Source == settings.FromFile
-	if c.Temporary || !redirected || !seed && !dev {
+	if c.Temporary || !redirected || c.Seed == "" || seed.Source != settings.FromFile {
 		return
 	}
 
 	dir := installation.Dir(data.Values[0])
 	if !cli.Exists(dir.Path(installation.RootKeyFile)) || dir.Seeded(ctx) {
-		c.forTests = true
 		return
 	}
 
-	drop := func(name string) {
-		s := effective[name]
-		c.Settings.Warnf("%s (%s) is ignored: KEYWARD_DATA selects an existing installation that was never seeded, "+
-			"instead of the file's data; unset KEYWARD_DATA, or specify --data", name, s.Location)
-		cli.FlagNamed(c.Settings.Flags, name).Target.SetZero()
-		effective[name] = settings.Setting{Flag: s.Flag, Values: s.Default, Source: settings.FromDefault}
-	}
-	if seed {
-		drop("seed")
-	}
-	if dev {
-		drop("dev")
-	}
+	c.Settings.Warnf("seed (%s) is ignored: KEYWARD_DATA selects an existing installation that was never seeded, "+
+		"instead of the file's data; unset KEYWARD_DATA, or specify --data", seed.Location)
+	c.Seed = ""
+	effective["seed"] = settings.Setting{Flag: seed.Flag, Values: seed.Default, Source: settings.FromDefault}
 }

@@ -1,6 +1,7 @@
 package servers
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +19,7 @@ import (
 	"keyward/internal/command/daemon"
 	"keyward/internal/command/target"
 	"keyward/internal/installation"
+	"keyward/internal/installation/testmark"
 	"keyward/internal/installation/tpmseal"
 	"keyward/internal/seed"
 	"keyward/internal/server"
@@ -39,8 +41,6 @@ type UpCommand struct {
 	endpointFlags
 	PlainHTTP bool `group:"test" name:"plain-http" help:"Allow plain HTTP on any address, so that containers do not need a certificate. Requires --dev." setting:"test-only"`
 	cli.LogFlags
-
-	forTests bool // dropTestSettings has accepted the file's seed or dev
 }
 
 // Help implements kong.HelpProvider.
@@ -57,7 +57,7 @@ func (*UpCommand) Help() string {
 func (c *UpCommand) Run(ctx context.Context, env cli.Env) error {
 	log, progress := c.Reporting(env.Stderr)
 	tuneRuntime(log)
-	c.dropTestSettings(ctx)
+	c.dropForeignSeed(ctx)
 	c.Settings.LogWarnings(log)
 	if c.Temporary {
 		return c.serveTemporarily(ctx, env, log, progress)
@@ -66,7 +66,7 @@ func (c *UpCommand) Run(ctx context.Context, env cli.Env) error {
 	chosen := c.Data != "" || c.Config != "" // the file may name another directory than the default one
 	c.Data = env.DataDir(c.Data)
 	err := c.serve(ctx, env, log, progress)
-	taken := errors.Is(err, installation.ErrInUse) || c.deniesData(err)
+	taken := errors.Is(err, installation.ErrInUse) || errors.Is(err, testmark.ErrReal) || c.deniesData(err)
 	if !chosen && taken && callsAnother(ctx, env) && !cli.SameFile(c.Data, installation.DefaultData) {
 		log.Warn("the shell's installation runs already; using "+installation.DefaultData, "error", err)
 		c.Data = installation.DefaultData
@@ -89,7 +89,7 @@ func (c *UpCommand) serve(ctx context.Context, env cli.Env, log *slog.Logger, pr
 		Common: c.common(log, progress, &c.Settings), Data: data, Empty: c.Empty, Seed: c.Seed, SingleAddress: c.SingleAddress,
 		PlainHTTP: c.PlainHTTP, Temporary: c.Temporary,
 		Database: c.Database, AcceptLoss: c.AcceptLoss, Executable: executable,
-		MarkSeeded: c.Seed != "" || c.forTests,
+		MarkSeeded: c.Seed != "",
 	}
 	if c.Check {
 		return c.Settings.Report(env, config.Check(ctx))
@@ -157,7 +157,7 @@ func (c *UpCommand) hint(err error) string {
 	case c.deniesData(err):
 		return terminal.Commandf("make the user that runs keyward the owner of the data directory: chown -R %d %s", os.Getuid(), c.Data)
 	default:
-		return c.endpointFlags.hint(err)
+		return cmp.Or(c.testFeaturesHint(err), c.endpointFlags.hint(err))
 	}
 }
 

@@ -376,10 +376,7 @@ func (i *Connection) Hint(operation, code string) string {
 		if operation == "ConfirmClock" { // the message says what to do
 			return ""
 		}
-		if *i.Config.BaseEndpoint != i.Local.Endpoint || i.service != nil {
-			return "if this is a test installation, restart it with --dev"
-		}
-		return terminal.Command("keyward", "up", "--dev", "--data", i.Dir)
+		return cli.StartRehearsal()
 	case "UnrecognizedClientException", "InvalidSignatureException", "ExpiredTokenException", "AccessDeniedException":
 		if elsewhere {
 			return "to use the administrator's credentials: " + servicedir.LoadCommand(".", filepath.Join(i.Dir, "env"))

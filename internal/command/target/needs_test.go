@@ -31,6 +31,7 @@ var destructive = []string{
 	"admin seal add", "admin seal remove", "admin rotate-root-key --enable-integrity", "admin replace-secrets",
 	"admin trail repair --confirm", "admin trail remove --confirm", "admin trail retention --forget-exporter",
 	"admin key reset-policy --force", "admin key reset-policy --policy", "admin key set-format --all",
+	"admin mark-as-test",
 }
 
 func TestDestructiveCommandsSaySo(t *testing.T) {

@@ -61,9 +61,9 @@ const conclusion = `You saw a custom key store fail with AWS's error codes, the 
 AWS's documented repair bring it back. The ciphertext from the start still decrypts.
 
 Try next:
-  %[1]s dev -- make test        # run your own tests against a temporary KMS
-  %[1]s up --dev                # keep a key store running, and in a second terminal:
-  %[1]s drill start --surprise  # break it, and repair it yourself`
+  %[1]s dev -- make test                         # run your tests against a temporary KMS
+  %[1]s up --dev --data rehearsal                # run a key store; in a second terminal:
+  %[1]s drill start --surprise --data rehearsal  # break it, and repair it yourself`
 
 func (s *stage) conclude() {
 	s.title("What this has shown")
