@@ -58,6 +58,7 @@ nav:
       - docs/testing/seed-files.md
       - docs/testing/migrate-from-localstack.md
       - docs/testing/alongside-moto.md
+      - docs/testing/test-installations.md
       - docs/testing/drills.md
       - docs/testing/failure-scenarios.md
   - Keys and integrations:

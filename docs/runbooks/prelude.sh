@@ -125,7 +125,7 @@ find_admin_password() {
 prepare() {
   unset STORE CLUSTER ADMIN KEY
   if [ -z "${KEYWARD_DATA-}" ]; then
-    echo "First load the installation's environment: source keyward-data/env" >&2
+    echo "First load the installation's environment: source rehearsal/env" >&2
     return 1
   elif ! command -v keyward > /dev/null; then
     echo 'keyward is not on your PATH. In the directory that contains it, run: export PATH="$PWD:$PATH"' >&2

@@ -96,6 +96,7 @@ func TestGapOfTheClock(t *testing.T) {
 
 	i.Stop()
 	horizon(`DELETE FROM setting WHERE name = 'clock.horizon' RETURNING value`) // earlier releases have none
+	run("keyward admin mark-as-test --yes")
 	start(21*day, "--dev")
 	named(second)
 	run("keyward clock advance 1s")

@@ -46,10 +46,11 @@ func TestConfigFileDoesNotSeedAnotherInstallation(t *testing.T) {
 	i, run := stoppedInstallation(t)
 
 	run(`echo 'keys: [{aliases: [alias/test]}]' >seed.yaml
-			printf 'data: test-data\nseed: seed.yaml\ndev: true\n' >test.yaml`)
+			printf 'data: test-data\nseed: seed.yaml\n' >test.yaml
+			printf 'data: test-data\ndev: true\n' >dev.yaml
+			fails keyward up --config dev.yaml --check`)
 	for range 2 {
-		keywardtest.WantTexts(t, run(`up --config test.yaml`),
-			"seed (test.yaml:2) is ignored", "dev (test.yaml:3) is ignored")
+		keywardtest.WantTexts(t, run(`up --config test.yaml`), "seed (test.yaml:2) is ignored")
 
 		// A container's KEYWARD_DATA may always have overridden the file.
 		if log := run(`KEYWARD_DATA=volume up --config test.yaml`); strings.Contains(log, "never seeded") {

@@ -112,6 +112,7 @@ func begin(t *testing.T, seed uint64) *run {
 	proxy := keywardtest.NewProxy(t)
 	r := &run{Site: sitetest.New(t, false, append(proxy.Flags(), "--xks-timeout", "30s")...), proxy: proxy, random: rand.New(rand.NewPCG(seed, 2)), keys: model{}}
 	r.zones = map[*sitetest.Node]string{r.Nodes[0]: "a", r.Nodes[1]: "b", r.Nodes[2]: "c"}
+	r.Shell(`keyward admin mark-as-test --yes --database "$DATABASE" --seal-key "$SEAL_KEY"`) // see passThreeMinutes
 	r.Shell("keyward cloudhsm-cli user create --username web --role crypto-user --password password1")
 	r.cluster = *r.Cluster().ClusterId
 	r.addExternalStore()

@@ -247,10 +247,9 @@ func TestInterruptedStart(t *testing.T) {
 // TestRefusals checks what commands say that cannot be executed.
 func TestRefusals(t *testing.T) {
 	t.Parallel()
-	folder := t.TempDir()
-	s := site{t, keywardtest.Start(t, keywardtest.Options{Data: filepath.Join(folder, "odd; name")})}
+	s := site{t, keywardtest.Start(t, keywardtest.Options{})}
 	for _, c := range []struct{ args, message, hint string }{
-		{"start disconnected", "require a server started with --dev", "keyward up --dev --data '" + folder + "/odd; name'"},
+		{"start disconnected", "--dev", "start a separate test installation: keyward up --dev --data rehearsal "},
 		{"start", "specify a scenario", "keyward drill list"},
 		{"start nonsense", `unknown scenario "nonsense"`, "keyward drill list"},
 		{"check", "no drill is in progress", "keyward drill start --surprise"},

@@ -68,7 +68,8 @@ new_key external "$(jq '. + {Origin: "EXTERNAL_KEY_STORE", XksKeyId: "payroll"}'
 const loseDataDuringDrill = `
 drill() { (cd /; runuser -u keyward -- keyward drill "$@" --data /var/lib/keyward); }
 dev() { sed -i "s/^dev: .*/dev: $1/" /etc/keyward/keyward.yaml; } # drills require it, and setup rejects it
-dev true; systemctl restart keyward
+systemctl stop keyward; keyward admin mark-as-test --data /var/lib/keyward --yes 2>mark.log
+dev true; systemctl start keyward
 (source /var/lib/keyward/env; keyward admin ready --hsms --wait 3m >/dev/null)
 drill start "$situation" >drill.log 2>&1 || { cat drill.log; false; }
 new_key standard

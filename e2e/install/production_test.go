@@ -107,8 +107,8 @@ func TestProductionRisks(t *testing.T) {
 	const initialKey = asAlice + `aws iam update-access-key --user-name admin --access-key-id \
 		"$(aws iam list-access-keys --user-name admin --query 'AccessKeyMetadata[0].AccessKeyId' --output text)" --status `
 	h.wantRisks(initialKey+"Active", "access")
-	h.sh(initialKey + "Inactive; echo KEYWARD_OPTIONS=--dev >/etc/default/keyward")
-	h.wantRisks("systemctl stop keyward-events; systemctl restart keyward", "mode", "TLS", "alerts", "events")
+	h.sh(initialKey + "Inactive; echo KEYWARD_OPTIONS= >/etc/default/keyward")
+	h.wantRisks("systemctl stop keyward-events; systemctl restart keyward", "TLS", "alerts", "events")
 
 	// A purge removes the options files and disables the units.
 	h.sh("dpkg --purge keyward; dpkg --install keyward_*.deb; keyward setup --yes")

@@ -97,6 +97,16 @@ func TestUpgradeStopsBeforeAFailure(t *testing.T) {
 		is $server MainPID "$(cat pid)"
 		mv seal.key /etc/keyward/`)
 
+	t.Log("leftover test settings")
+	h.upgradeShell(`echo 'users: [{name: a, accessKey: {id: test, secret: test}}]' >/srv/seed.yaml
+		chmod 644 /srv/seed.yaml
+		for setting in 'dev: true' 'seed: /srv/seed.yaml'; do
+			echo "$setting" >>/etc/keyward/keyward.yaml
+			fails dpkg --configure keyward
+			is $server MainPID "$(cat pid)"
+			sed -i '$d' /etc/keyward/keyward.yaml
+		done`)
+
 	t.Log("a misspelled setting")
 	h.upgradeShell(`echo 'lissen: 0.0.0.0:443' >>/etc/keyward/keyward.yaml
 		fails dpkg --configure keyward` + wantUnfinishedUpgrade)

@@ -23,6 +23,7 @@ func TestRestoreKeys(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	s.enforceMTLS() // all of this works with it, also on a node that joins later and has no HSMs
+	s.Shell(`keyward admin mark-as-test --yes --database "$DATABASE" --seal-key "$SEAL_KEY"`)
 	s.Ask(s.Join("", "--dev"))
 	s.Shell("keyward clock advance 1h") // nodes do not miss the material of new keys
 	client, cluster := operatorclient.New(s.Nodes[0].Config()), s.Cluster()

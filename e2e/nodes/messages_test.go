@@ -16,7 +16,6 @@ func TestMessages(t *testing.T) {
 	node := keywardtest.Nodes(t, postgrestest.Database(t, ""), 1, keywardtest.Options{})[0]
 	refusal := func(script string) string { return node.Shell(t.TempDir(), "unset KEYWARD_DATA\n"+script+" 2>&1", "") }
 	for script, want := range map[string]string{
-		"fails keyward clock advance 1h":                                                "restart it with --dev",
 		"fails keyward admin backup --to night.kwb":                                     "--database URL",
 		"fails keyward admin seal list --database \"$DATABASE\"":                        "--seal-key FILE",
 		"unset AWS_ENDPOINT_URL; fails keyward admin hsm-hosts":                         "export AWS_ENDPOINT_URL",
@@ -29,6 +28,7 @@ func TestMessages(t *testing.T) {
 			t.Errorf("%s:\n%s", script, said)
 		}
 	}
+	keywardtest.WantTexts(t, refusal("fails keyward clock advance 1h"), "--dev --data rehearsal")
 	if said := refusal("fails keyward drill start --surprise"); !strings.Contains(said, "do not support keyward serve nodes") {
 		t.Errorf("a drill: %s", said)
 	}

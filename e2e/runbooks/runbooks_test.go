@@ -31,7 +31,7 @@ func TestExhaustedSessions(t *testing.T) {
 	keywardtest.NeedTools(t)
 
 	reader := typist.NewReader(t, keywardtest.Start(t, keywardtest.Options{Args: []string{"--dev"}}))
-	reader.Prepare = "source keyward-data/env\nsource docs/runbooks/prelude.sh"
+	reader.Prepare = "source rehearsal/env\nsource docs/runbooks/prelude.sh"
 	reader.Follow(t, scenariosPage, "sessions-exhausted")
 }
 

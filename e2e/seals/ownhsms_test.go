@@ -96,7 +96,7 @@ func TestSealInOwnSeededKey(t *testing.T) {
 	if err := os.WriteFile(seed, []byte("keys:\n  - id: "+id+"\n    material: "+strings.Repeat("5c", 32)+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty", "--seed", seed}})
+	i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty", "--dev", "--seed", seed}})
 	out := i.Shell(t.TempDir(), `AWS_ENDPOINT_URL=${AWS_ENDPOINT_URL/127.0.0.1/localhost} \
 	keyward admin seal add --new-seal aws-kms:arn:aws:kms:us-east-1:111122223333:key/`+id+` 2>&1 || echo status $?`, "")
 	if !strings.Contains(out, "is one of its KMS keys") || !strings.HasSuffix(out, "status 1\n") {

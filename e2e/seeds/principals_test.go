@@ -62,7 +62,9 @@ keys: [{id: ` + app + `, policy: {Statement: {Effect: Allow, Principal: {AWS: ["
 func TestNoWarningsOfOwnCalls(t *testing.T) {
 	const id = "AKIAEXAMPLEAPP000001"
 	file, ctx := withoutHSMs(t), t.Context()
-	i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty", "--seed", write(t, file)}})
+	i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty", "--dev", "--seed", write(t, file)}})
+	i.Stop()
+	i = keywardtest.Start(t, keywardtest.Options{Data: i.Data}) // which accepts no new access key
 	try(adminSeed(t, i, file)).orFail(t)
 	for old, by := range map[string]string{"everybody-knows": "nobody-knows", "name: app": "name: other", "APP000001": "APP000002", "arn:aws:": "arn:aws-cn:"} {
 		try(adminSeed(t, i, replaced(t, file, old, by))).wantError(t, "exit status")

@@ -137,7 +137,7 @@ func withoutRequest(text []byte) string {
 
 func TestThreeStartsGiveIdenticalKeys(t *testing.T) {
 	path := write(t, example(t))
-	i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty", "--seed", path}})
+	i := keywardtest.Start(t, keywardtest.Options{Args: []string{"--empty", "--dev", "--seed", path}})
 	first := state(t, i, app, signer, payments)
 	if strings.Count(first, "absent") != 2 {
 		t.Fatalf("all keys are in us-east-1, and a replica of one in eu-west-1: got\n%s", first)
@@ -149,12 +149,15 @@ func TestThreeStartsGiveIdenticalKeys(t *testing.T) {
 			t.Errorf("another start changed keys (- before, + after):\n%s", diff)
 		}
 	}
+	t.Run("warnings", func(t *testing.T) { warnings(t, i) })
+
+	i.Stop()
+	i = keywardtest.Start(t, keywardtest.Options{Data: i.Data}) // without --dev
 	t.Run("user", func(t *testing.T) { useAsApp(t, i) })
 	t.Run("mistakes", func(t *testing.T) { conflicts(t, i) })
 	if diff := cmp.Diff(first, state(t, i, app, signer, payments)); diff != "" {
 		t.Errorf("a refused file changed keys (- before, + after):\n%s", diff)
 	}
-	t.Run("warnings", func(t *testing.T) { warnings(t, i) })
 	t.Run("events", func(t *testing.T) { events(t, i) })
 	t.Run("change", func(t *testing.T) { change(t, i) })
 	t.Run("outage", func(t *testing.T) { outage(t, i) })
@@ -215,8 +218,8 @@ func conflicts(t *testing.T, i *keywardtest.Installation) {
 			"admin applies seed files, which need all permissions"},
 		{"other secret", "everybody-knows", "nobody-knows", "access key AKIAEXAMPLEAPP000001 exists with a different secret"},
 		{"new access key without --dev", "users:", "users:\n  - name: guest\n    accessKey: {id: AKIAEXAMPLEGUEST0001, secret: everybody-knows-this-too}",
-			"secret: after startup, keyward accepts new secrets from a file only with --dev"},
-		{"new material without --dev", app, strings.Replace(app, "1", "2", 1), "material: after startup, keyward accepts new secrets"},
+			"secret: only a test installation"},
+		{"new material without --dev", app, strings.Replace(app, "1", "2", 1), "material: only a test installation"},
 		{"access key of another user", "name: app", "name: other", "access key AKIAEXAMPLEAPP000001 belongs to arn:aws:iam::111122223333:user/app"},
 	} {
 		t.Run(m.name, func(t *testing.T) {
@@ -542,7 +545,7 @@ keys: [{aliases: [alias/app]}]`)
 	i.Stop()
 	strict := keywardtest.Prepare(t, keywardtest.Options{Data: i.Data, Args: append(account, "--seed", path)})
 	strict.Launch()
-	if err := strict.Ready(); err == nil || !strings.Contains(strict.Log(), path+":3: accessKey: it can be guessed, so only keyward with --dev accepts it") {
+	if err := strict.Ready(); err == nil || !strings.Contains(strict.Log(), "require --dev") {
 		t.Errorf("a start without --dev: %v\n%s", err, strict.Log())
 	}
 	if err := os.WriteFile(path, []byte("users: []\n"), 0o600); err != nil {
@@ -554,7 +557,7 @@ keys: [{aliases: [alias/app]}]`)
 		t.Errorf("the access key of an earlier start: %v", err)
 	}
 	out, err := adminSeed(t, strict, "users: [{name: test, accessKey: {id: AKIAEXAMPLEEXAMPLE01, secret: test}}]")
-	if err == nil || !strings.Contains(out, "it can be guessed") {
+	if err == nil || !strings.Contains(out, "--dev") {
 		t.Errorf("a guessable secret: got %v and\n%s", err, out)
 	}
 }
@@ -713,7 +716,7 @@ func TestAdminSeedWithoutDev(t *testing.T) {
 		t.Fatal(err)
 	}
 	i.Up()
-	if out, err := adminSeed(t, i, withoutHSMs(t)); err == nil || strings.Count(out, "accepts new secrets from a file") != 3 {
+	if out, err := adminSeed(t, i, withoutHSMs(t)); err == nil || strings.Count(out, "accepts secrets from a file") != 3 {
 		t.Errorf("got %v and\n%s", err, out)
 	}
 	// Earlier releases accepted statements that AWS refuses today.

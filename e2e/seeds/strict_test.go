@@ -30,7 +30,7 @@ func TestStrictCheck(t *testing.T) {
 		status            int
 		output            string
 	}{
-		{"example", example(t), strict, 0, ""},
+		{"example", example(t), strict + "--dev", 0, ""},
 		{"tag condition warns", tagCondition, "--check", 0, "ResourceTag"},
 		{"tag condition", tagCondition, strict, 1, "/dev/stdin:1: policy"},
 		{"unknown policy", "users: [{name: app, policies: [Absent]}]", strict, 1, "Absent"},

@@ -51,8 +51,8 @@ func Blocks(t testing.TB, page, name, language string) (all []Block) {
 	return all
 }
 
-// Script joins shell blocks into one script for Installation.Shell. It leaves out `source keyward-data/env`, because Shell sets
-// that environment.
+// Script joins shell blocks into one script for Installation.Shell. It leaves out the lines that load the env file, because Shell
+// sets that environment.
 func Script(all []Block) string {
 	var b strings.Builder
 	for n, one := range all {
@@ -64,5 +64,5 @@ func Script(all []Block) string {
 		end := fmt.Sprint("TYPED", n)
 		b.WriteString("{\n" + one.Text + "} <<'" + end + "'\n" + one.Typed + end + "\n")
 	}
-	return strings.ReplaceAll(b.String(), "source keyward-data/env\n", "")
+	return strings.NewReplacer("source keyward-data/env\n", "", "source rehearsal/env\n", "").Replace(b.String())
 }

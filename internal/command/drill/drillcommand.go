@@ -220,7 +220,7 @@ func (d *drillSession) requireRehearsal(ctx context.Context) error {
 	if !aws.ToBool(clock.Movable) {
 		return cli.Hinted(
 			errors.New("drills cause real failures, so they require a test installation that runs with --dev"),
-			cli.StartRehearsal(),
+			"start a separate test installation: "+cli.StartRehearsal(),
 		)
 	}
 	return nil

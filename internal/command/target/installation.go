@@ -376,7 +376,7 @@ func (i *Connection) Hint(operation, code string) string {
 		if operation == "ConfirmClock" { // the message says what to do
 			return ""
 		}
-		return cli.StartRehearsal()
+		return "start a separate test installation: " + cli.StartRehearsal()
 	case "UnrecognizedClientException", "InvalidSignatureException", "ExpiredTokenException", "AccessDeniedException":
 		if elsewhere {
 			return "to use the administrator's credentials: " + servicedir.LoadCommand(".", filepath.Join(i.Dir, "env"))

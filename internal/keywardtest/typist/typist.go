@@ -59,6 +59,7 @@ func NewReader(t testing.TB, i *keywardtest.Installation) *Reader {
 	links := map[string]string{"docs": filepath.Join(keywardtest.ModuleRoot(t), "docs"), "keyward": binary}
 	if i != nil {
 		links["keyward-data"] = i.Data
+		links["rehearsal"] = i.Data
 	}
 	for name, target := range links {
 		target, err := filepath.Abs(target)
