@@ -39,13 +39,13 @@ func wantError(t *testing.T, err, want error) {
 	}
 }
 
-func dataOf(c Config) installation.Config {
+func storageOf(c Config) installation.Config {
 	return installation.Config{Data: c.Data, Log: c.Log, Progress: c.Progress}
 }
 
 // withData opens the database and the root key, and runs no service.
 func withData(t *testing.T, c Config, use func(*installation.Installation)) {
-	i := must.Get(installation.Open(t.Context(), dataOf(c), installation.Options{Mode: installation.Start}))
+	i := must.Get(installation.Open(t.Context(), storageOf(c), installation.Options{Mode: installation.Start}))
 	use(i)
 	must.Do(t, i.Close())
 }
@@ -67,7 +67,7 @@ func TestFirstStartupDecidesTheKind(t *testing.T) {
 	production.Dev = true
 	wantError(t, production.Check(t.Context()), testmark.ErrReal)
 
-	must.Do(t, testmark.Set(t.Context(), dataOf(production)))
+	must.Do(t, testmark.Set(t.Context(), storageOf(production)))
 	must.Do(t, production.Check(t.Context()))
 	must.Do(t, startOnce(t, production, true))
 }
@@ -161,6 +161,6 @@ func TestCorruptedMarkOnlyPreventsDev(t *testing.T) {
 	wantError(t, startOnce(t, c, true), fault.ErrNoProof)
 	must.Do(t, startOnce(t, c, false))
 
-	must.Do(t, testmark.Set(t.Context(), dataOf(c)))
+	must.Do(t, testmark.Set(t.Context(), storageOf(c)))
 	must.Do(t, startOnce(t, c, true))
 }
