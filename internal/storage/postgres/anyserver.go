@@ -121,9 +121,10 @@ func (s anyServer) connect(ctx context.Context, config *pgx.ConnConfig) (driver.
 		if err != nil {
 			return nil, err
 		}
-		return first(ctx, addresses, func(ctx context.Context, address *pgx.ConnConfig) (driver.Conn, error) {
+		conn, err := first(ctx, addresses, func(ctx context.Context, address *pgx.ConnConfig) (driver.Conn, error) {
 			return s.connectTo(ctx, *address)
 		})
+		return conn, explainTLS(server, err)
 	})
 }
 
@@ -146,7 +147,7 @@ func (s anyServer) connectTo(ctx context.Context, address pgx.ConnConfig) (drive
 func (s anyServer) open(ctx context.Context) (*pgx.Conn, error) {
 	conn, err := s.Connect(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("connecting to the database: %w", explainHostName(explainExpiry(err)))
+		return nil, fmt.Errorf("connecting to the database: %w", explainExpiry(err))
 	}
 	return conn.(*stdlib.Conn).Conn(), nil
 }

@@ -3,18 +3,12 @@ package postgres
 import (
 	"fmt"
 	"strings"
-
-	"keyward/internal/base/certexpiry"
 )
 
 // explainExpiry adds the repair to a login error that an expiration may have caused. A node that
 // cannot log in does not start, so the doctor cannot ask it.
 func explainExpiry(err error) error {
 	switch {
-	case certexpiry.Rejected(err) != nil:
-		return fmt.Errorf("%w; the database's certificate or its CA has expired: "+
-			"renew it on the database server, and add any new CA to the sslrootcert file", err)
-
 	case strings.Contains(err.Error(), "remote error: tls: expired certificate"): // the alert's type is unexported
 		return fmt.Errorf("%w; the client certificate for the database has expired: "+
 			"replace the sslcert and sslkey files", err)

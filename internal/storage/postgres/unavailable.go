@@ -2,7 +2,6 @@ package postgres
 
 import (
 	"context"
-	"crypto/tls"
 	"database/sql/driver"
 	"errors"
 	"fmt"
@@ -74,6 +73,9 @@ func markOutage(err error) error {
 
 // Interrupted reports whether err, which may have any source, shows that an outage of the database has caused it.
 func Interrupted(err error) bool {
+	if errors.Is(err, ErrUnverified) { // even if another server of the URL is down
+		return false
+	}
 	return slices.ContainsFunc(causes(err), func(cause error) bool {
 		switch cause.(type) {
 		case *pgconn.ConnectError, *pgconn.PgError:
@@ -124,8 +126,7 @@ func isOutage(cause error) bool {
 	return slices.ContainsFunc(outageErrors, func(known error) bool { return errors.Is(cause, known) })
 }
 
-// isMistake reports whether one of the causes of an error is a wrong password or certificate.
+// isMistake reports whether one of the causes of an error is a wrong password, or a server that cannot be verified.
 func isMistake(cause error) bool {
-	_, untrusted := cause.(*tls.CertificateVerificationError)
-	return untrusted || sqlState(cause) == invalidPassword
+	return errors.Is(cause, ErrUnverified) || sqlState(cause) == invalidPassword
 }

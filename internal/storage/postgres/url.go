@@ -28,6 +28,7 @@ var errNoURL = errors.New("it is neither a URL like postgres://USER:PASSWORD@HOS
 	"need quotation marks (') if they contain spaces")
 
 // readURL reads a URL or libpq's settings (PostgreSQL documentation, "Connection Strings"). pgx completes them from variables such as PGHOST.
+// Every connection gets its configuration from here.
 func readURL(text string) (*pgx.ConnConfig, error) {
 	config, err := readConfig(text)
 	if err != nil {
@@ -79,6 +80,7 @@ func readConfig(given string) (*pgx.ConnConfig, error) {
 			return nil, errors.New("its host name contains an invalid character")
 		}
 	}
+	applyDefaultSSLMode(config)
 	return config, nil
 }
 
