@@ -6,3 +6,6 @@ const (
 	NodeEnvFile    = "node.env"        // an Environment without credentials
 	NodeServedFile = "node-served.crt" // the certificate that the node last presented
 )
+
+// NodeHostFile has the host's ID in a node's --hsms directory.
+const NodeHostFile = "host"

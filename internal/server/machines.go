@@ -149,7 +149,7 @@ func (i *core) ownHSMs(ctx context.Context) (mine hosts.Status, waiting []string
 
 // machineID returns the ID of the machine with a directory for HSMs, which it creates.
 func machineID(dir string) (string, error) {
-	path := filepath.Join(dir, "host")
+	path := filepath.Join(dir, installation.NodeHostFile)
 	text, err := os.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) {
 		text = []byte(strings.ToLower(rand.Text()) + "\n")

@@ -24,6 +24,8 @@ type NodeConfig struct {
 	Database string
 	// NoInit makes the node wait while the database is empty.
 	NoInit bool
+	// HasServed makes Serve return installation.ErrNeverServed for an empty database, unless NoInit is set.
+	HasServed bool
 	// Trail is the directory for the audit trail's files. If it is empty, this node delivers none.
 	Trail string
 	// EndpointDir receives the node's local address and its certificates. It may be empty.
@@ -192,7 +194,8 @@ func (n *node) openData(ctx context.Context) error {
 	if err := n.config.checkTestFeatures(ctx); err != nil {
 		return err
 	}
-	options := installation.Options{Listen: n.config.Listen, OutageDir: n.config.OutageDir, NoInit: n.config.NoInit}
+	noInit := n.config.NoInit || n.config.HasServed
+	options := installation.Options{Listen: n.config.Listen, OutageDir: n.config.OutageDir, NoInit: noInit}
 	if err := n.core.openData(ctx, installation.Config{Database: n.config.Database}, options); err != nil {
 		return err
 	}

@@ -39,7 +39,7 @@ func startNode(ctx context.Context, c NodeConfig) (*node, error) {
 	for reported := (time.Time{}); ; {
 		began := time.Now()
 		n, err := tryStart(ctx, c, room)
-		empty := errors.Is(err, installation.ErrNeverServed)
+		empty := c.NoInit && errors.Is(err, installation.ErrNeverServed)
 		if ctx.Err() != nil || !empty && !errors.Is(err, postgres.ErrUnavailable) {
 			return n, err
 		}

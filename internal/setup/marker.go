@@ -34,6 +34,14 @@ func HasMoved(data string) bool {
 	return !hasInstallation(data) && exists(installation.Dir(data).Path(installation.NodeEnvFile))
 }
 
+// MarkerOf returns the file that marks a directory as in production, or "".
+func MarkerOf(data string) string {
+	if data == "" || !isMarked(data) {
+		return ""
+	}
+	return markerFile
+}
+
 func isMarked(data string) bool {
 	marked, err := os.ReadFile(markerFile)
 	return err == nil && filepath.Clean(strings.TrimSpace(string(marked))) == filepath.Clean(data)

@@ -69,7 +69,7 @@ func foreignOwner(dir installation.Dir) (runas.Account, bool) {
 func (c *ServeCommand) guardDirectories(env cli.Env, log *slog.Logger) error {
 	var evidence []string
 	if c.HSMs != "" {
-		evidence = append(evidence, filepath.Join(c.HSMs, "host"))
+		evidence = append(evidence, filepath.Join(c.HSMs, installation.NodeHostFile))
 	}
 	var dirs []string
 	for _, s := range c.Settings.Effective.With(settings.Writable) {

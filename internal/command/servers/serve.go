@@ -65,12 +65,17 @@ func (c *ServeCommand) Run(ctx context.Context, env cli.Env) error {
 	if err := c.guardDirectories(env, log); err != nil {
 		return err
 	}
+	traces := c.findTraces()
+	config.HasServed = traces.mayExist()
 	err = daemon.RunService(ctx, env, log, func(ready func()) error {
 		return server.Serve(ctx, config, func(at server.Endpoint) {
 			announce(env.Stdout, at)
 			ready()
 		})
 	})
+	if config.HasServed && errors.Is(err, installation.ErrNeverServed) {
+		return traces.explain(c.Database)
+	}
 	return cli.AddHint(err, c.hint(ctx, err))
 }
 

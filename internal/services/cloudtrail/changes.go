@@ -41,7 +41,7 @@ type changeRecord struct {
 // ReadChanges returns the changes since a time from the log files of a trail. It needs no database, and verifies nothing.
 func ReadChanges(ctx context.Context, dir string, since time.Time) (found Changes, err error) {
 	files := verifier{Source: Source{Dir: dir}}
-	err = fs.WalkDir(os.DirFS(dir), "AWSLogs", func(path string, _ fs.DirEntry, err error) error {
+	err = fs.WalkDir(os.DirFS(dir), LogsDir, func(path string, _ fs.DirEntry, err error) error {
 		// A file's name has the minute of its delivery.
 		if kind, _, at, ok := readPath(path); err != nil || !ok || kind != Log || at.Add(time.Minute).Before(since) {
 			return cmp.Or(err, ctx.Err())

@@ -15,6 +15,9 @@ import (
 // TrailName is the name of the trail in digest file names.
 const TrailName = "keyward"
 
+// LogsDir contains all log files and digests in a trail's directory.
+const LogsDir = "AWSLogs"
+
 // Time formats in paths.
 const (
 	dayFolder   = "2006/01/02"

@@ -158,7 +158,7 @@ func (s *Service) addIfCovered(ctx context.Context, r *Removed, digest *File) er
 
 // beginDirectory gives an empty directory the record of NoteAbsentFiles, if there is one.
 func (s *Service) beginDirectory(ctx context.Context) error {
-	for _, name := range []string{"AWSLogs", removedName} {
+	for _, name := range []string{LogsDir, removedName} {
 		if _, err := os.Stat(filepath.Join(s.config.Dir, name)); !errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}

@@ -14,10 +14,12 @@ import (
 	"keyward/internal/base/filelock"
 )
 
-// Files of an outage directory.
+// OutageOwnerFile names the installation to which an outage directory belongs.
+const OutageOwnerFile = "installation"
+
+// The other files of an outage directory.
 const (
 	outageLock   = "lock"
-	outageOwner  = "installation"
 	spoolJournal = "events"
 	spoolNote    = "events.note"
 )
@@ -52,13 +54,13 @@ func lockOutageDir(path string) (d outageDir, err error) {
 
 // claim marks a new directory as the installation's. It refuses that of another one, whose events would enter the wrong trail.
 func (d outageDir) claim(installation string) error {
-	owner, err := os.ReadFile(d.file(outageOwner))
+	owner, err := os.ReadFile(d.file(OutageOwnerFile))
 	if errors.Is(err, os.ErrNotExist) {
 		if _, err = os.Stat(d.file(spoolJournal)); errors.Is(err, os.ErrNotExist) {
-			return durable.WriteFile(d.file(outageOwner), []byte(installation+"\n"))
+			return durable.WriteFile(d.file(OutageOwnerFile), []byte(installation+"\n"))
 		}
 		if err == nil {
-			return fmt.Errorf("it contains %s, but not the file %q, so it is used for something else: choose an empty directory", spoolJournal, outageOwner)
+			return fmt.Errorf("it contains %s, but not the file %q, so it is used for something else: choose an empty directory", spoolJournal, OutageOwnerFile)
 		}
 	}
 	if err == nil && strings.TrimSpace(string(owner)) != installation {
