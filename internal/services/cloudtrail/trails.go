@@ -111,7 +111,12 @@ func (s *Service) getTrail(_ context.Context, scope arn.Scope) (*cloudtrail.GetT
 
 // getTrailStatus reads the times of deliveries from the database, so that all nodes return the same.
 func (s *Service) getTrailStatus(ctx context.Context, scope arn.Scope) (*cloudtrail.GetTrailStatusOutput, error) {
-	out := &cloudtrail.GetTrailStatusOutput{IsLogging: aws.Bool(true)}
+	logging, err := s.isLogging(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	out := &cloudtrail.GetTrailStatusOutput{IsLogging: &logging}
 	for kind, member := range map[Kind]**time.Time{Log: &out.LatestDeliveryTime, Digest: &out.LatestDigestDeliveryTime} {
 		last, err := s.config.Store.LastDelivery(ctx, scope, kind)
 		if err != nil {
@@ -122,6 +127,16 @@ func (s *Service) getTrailStatus(ctx context.Context, scope arn.Scope) (*cloudtr
 		}
 	}
 	return out, nil
+}
+
+// isLogging reports whether any process writes log files. Even an idle one delivers an hourly digest.
+func (s *Service) isLogging(ctx context.Context) (bool, error) {
+	if s.config.Dir != "" {
+		return true, nil
+	}
+
+	extent, err := s.config.Store.Extent(ctx)
+	return s.config.Now().Sub(extent.LastFile).Abs() < digestEvery+2*logEvery, err
 }
 
 func getEventSelectors(_ context.Context, scope arn.Scope) (*cloudtrail.GetEventSelectorsOutput, error) {
