@@ -13,7 +13,6 @@ import (
 	"keyward/internal/command/target"
 	"keyward/internal/installation"
 	"keyward/internal/installation/deviceseal"
-	"keyward/internal/storage/postgres"
 	"keyward/internal/systemd"
 )
 
@@ -27,7 +26,7 @@ const (
 // CheckRestart is `keyward check-restart`.
 type CheckRestart struct {
 	target.NoDiscovery
-	Unit string `arg:"" help:"The name of a running systemd unit."`
+	Unit string `arg:"" help:"The name of a systemd unit."`
 }
 
 // Run fails if the unit would not start again. The exit status is StatusLoginRefused if the backup
@@ -40,6 +39,9 @@ func (c *CheckRestart) Run(ctx context.Context, env cli.Env) error {
 	unit, err := systemd.LoadUnit(ctx, env.Schema, c.Unit)
 	if err != nil || unit.Masked {
 		return err
+	}
+	if !unit.Active {
+		return c.checkStopped(ctx, env)
 	}
 	if errors.Is(unit.Err, systemd.ErrCustomCommand) {
 		env.ReportWarnings([]error{fmt.Errorf("the next startup was not checked: %w", unit.Err)})
@@ -101,14 +103,8 @@ func checkNextStartup(ctx context.Context, env cli.Env, s *systemd.Service) (err
 		}
 	}
 
-	if url := s.Flag("database"); url != "" {
-		err := s.Run(func() error {
-			_, err := postgres.Inspect(ctx, url)
-			return err
-		})
-		if s.Conclusive(err) {
-			return cli.Hinted(err, "repair the database, or "+settingsHint(s.Unit))
-		}
+	if err := checkDatabase(ctx, s, logIn); err != nil {
+		return err
 	}
 
 	if _, hasSeal := s.Settings["seal"]; hasSeal && !usesDevice {
