@@ -17,15 +17,11 @@ url: ""
 secret: keyward
 # An existing Secret with tls.crt and tls.key. A renewed certificate needs no restart.
 tlsSecret: keyward-tls
-# An existing Secret with the database's CA. Pods then verify the database's certificate and host
-# name, unless the URL has its own sslmode or sslrootcert. A renewed CA needs no restart.
+# Pods verify the database's certificate and host name, unless the URL has its own sslmode. For a
+# private CA, specify an existing Secret with its certificate. A renewed CA needs no restart.
 databaseCA:
   secret: ""
   key: ca.crt
-
-# When to create a new installation in an empty database: during "install", "never", or "always"
-# when a pod starts. Set "never" after the first installation. restore.id implies "never".
-initialize: install
 
 # The number of nodes behind the Service.
 replicas: 3
@@ -60,9 +56,9 @@ hsms:
   # Refuse an upgrade that would restart a ready pod before one that is not ready.
   checkBeforeUpgrade: true
 
-# Nightly and continuous backups. Set either a bucket or a claim.
+# Nightly and continuous backups. Required: set either a bucket or a claim.
 backup:
-  bucket: "" # s3://BUCKET/PREFIX
+  bucket: "" # s3://BUCKET/PREFIX, or "none" to run without backups
   s3Config: s3.env # the key in the Secret with the bucket's endpoint and credentials
   claim: "" # an existing PersistentVolumeClaim (ReadWriteMany); it is deleted with its namespace
   schedule: "0 3 * * *"

@@ -74,10 +74,8 @@ volumeMounts:
 {{- end }}
 {{- if .node }}
 - { name: KEYWARD_ENDPOINT_DIR, value: /tmp/endpoint }
-{{- /* In a rendered chart, the nodes start together with the restore, and must not overtake it. */}}
-{{- if or (ne $values.initialize "always") $values.restore.id }}
+{{- /* A pod cannot tell a lost database from a new one. */}}
 - { name: KEYWARD_NO_INIT, value: "true" }
-{{- end }}
 {{- with $values.outageGrace }}
 - { name: KEYWARD_OUTAGE_GRACE, value: {{ quote . }} }
 - { name: KEYWARD_OUTAGE_DIR, value: /var/lib/keyward/outage }
@@ -112,7 +110,7 @@ volumeMounts:
   "seal" $seal
   "s3Config" (include "keyward.s3Config" .root)
   "hasJobs" (include "keyward.backups" .root | empty | not) -}}
-{{- if or .claim $values.backup.bucket -}}
+{{- if or .claim (include "keyward.bucket" .root) -}}
 {{- $_ := set $config "backups" (include "keyward.backups" .root) -}}
 {{- end -}}
 {{- toPrettyJson $config -}}

@@ -64,9 +64,13 @@ reports a difference unless it has the fields that the API server adds.
 {{- .Values.url | default (trimSuffix ":443" $service) | trimSuffix "/" -}}
 {{- end }}
 
+{{- define "keyward.bucket" -}}
+{{- if ne .Values.backup.bucket "none" }}{{ .Values.backup.bucket }}{{ end -}}
+{{- end }}
+
 {{/* The destination of the backups, or nothing. */}}
 {{- define "keyward.backups" -}}
-{{- if .Values.backup.claim }}/backups{{ else }}{{ .Values.backup.bucket }}{{ end -}}
+{{- if .Values.backup.claim }}/backups{{ else }}{{ include "keyward.bucket" . }}{{ end -}}
 {{- end }}
 
 {{- define "keyward.restoreID" -}}

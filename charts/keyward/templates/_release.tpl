@@ -14,6 +14,27 @@ with Argo CD and "helm template", every lookup is empty.
 {{- if or .Release.IsInstall (not (lookup "apps/v1" "Deployment" .Release.Namespace $name)) }}true{{ end -}}
 {{- end }}
 
+{{/* The name of the ConfigMap that records that Helm has seen an installation in the database. */}}
+{{- define "keyward.installedReceipt" -}}
+{{- include "keyward.name" . }}-installed
+{{- end }}
+
+{{- define "keyward.wasInstalled" -}}
+{{- if lookup "v1" "ConfigMap" .Release.Namespace (include "keyward.installedReceipt" .) }}true{{ end -}}
+{{- end }}
+
+{{/*
+The Job may initialize an empty database, provided that the backup destination is empty too. Helm
+knows of an earlier installation from its nodes or its receipt. A rendered chart has only the
+backups as evidence, so without them it never initializes.
+*/}}
+{{- define "keyward.mayInitialize" -}}
+{{- $nodes := lookup "apps/v1" "Deployment" .Release.Namespace (include "keyward.name" .) -}}
+{{- $known := or $nodes (include "keyward.wasInstalled" .) (eq (toString .Values.initialize) "never") -}}
+{{- $canTell := or (include "keyward.underHelm" .) (include "keyward.backups" .) -}}
+{{- if and $canTell (not $known) }}true{{ end -}}
+{{- end }}
+
 {{/*
 Helm repeats the first backup until it has succeeded. A rendered chart has none, because it would
 be part of every sync, and each full backup displaces a nightly one.

@@ -4,6 +4,11 @@
 {{- fail "set either backup.bucket or backup.claim, but not both" -}}
 {{- end -}}
 
+{{- if not (or .Values.backup.bucket .Values.backup.claim) -}}
+{{- fail (print "without backups, losing the database loses every key: set backup.bucket=s3://BUCKET/PREFIX "
+  "or backup.claim, or accept the risk with backup.bucket=none") -}}
+{{- end -}}
+
 {{- if and .Values.restore.from (not .Values.restore.id) -}}
 {{- fail "restore.from also requires restore.id: set it to any new text, or remove both" -}}
 {{- end -}}

@@ -1,14 +1,18 @@
 {{- /*
-Only this Job fills an empty database. The nodes wait for it. Under Helm, it is a hook. In a
-rendered chart, it is an ordinary resource, which all tools treat alike.
+Only this Job fills an empty database. The nodes wait for it. Under Helm, it is a hook, which also
+stops an upgrade whose pods could not use the database. In a rendered chart, it is an ordinary
+resource, which all tools treat alike.
 */ -}}
 {{- $restore := .Values.restore -}}
-{{- if or $restore.id (and (eq .Values.initialize "install") (include "keyward.isNew" .)) -}}
-
 {{- $hook := include "keyward.underHelm" . -}}
+{{- $mayInitialize := include "keyward.mayInitialize" . -}}
+{{- if or $restore.id $hook $mayInitialize -}}
+
+{{- $installed := include "keyward.installedReceipt" . -}}
+{{- $s3Config := print "--s3-config=" (include "keyward.s3Config" .) -}}
 {{- $backups := include "keyward.backups" . -}}
 {{- $pod := dict "root" . "component" "database" "restart" "Never" -}}
-{{- $args := list "prepare-database" "init" (print "--backups=" $backups) -}}
+{{- $args := list "prepare-database" "init" (print "--backups=" $backups) $s3Config -}}
 {{- $retries := 0 -}}
 
 {{- if $restore.id -}}
@@ -27,6 +31,7 @@ Helm also leaves a receipt. A rendered one would be applied before the Job has r
 {{- $from := $restore.from | default $backups | required "set restore.from to the backups' location" -}}
 {{- $nodes := printf "--nodes=%s:4766" (include "keyward.app" (list . "nodes")) -}}
 {{- $args = concat (list "prepare-database" "restore" $from $nodes) $restore.args -}}
+{{- $args = append $args $s3Config -}}
 
 {{- if $hook -}}
 # Created once the Job has succeeded. As a hook, it outlives rollbacks and the release.
@@ -44,13 +49,15 @@ data:
   done: "true"
 {{- end -}}
 
+{{- else if not $mayInitialize -}}
+{{- $args = list "prepare-database" "check" (print "--receipt=" $installed) -}}
+
 {{- else if not $hook -}}
 {{- /* Applying a failed Job again would not repeat it, so it retries until the cause is fixed. */ -}}
 {{- $_ := set $pod "restart" "OnFailure" -}}
 {{- $retries = 10000 -}}
 {{- end -}}
 
-{{- $args = append $args (print "--s3-config=" (include "keyward.s3Config" .)) -}}
 {{- $template := include "keyward.pod" (set $pod "args" $args) }}
 ---
 apiVersion: batch/v1
@@ -73,4 +80,19 @@ spec:
         onPodConditions: [{ type: DisruptionTarget, status: "True" }]
   {{- end }}
   template: {{- $template | nindent 4 }}
+
+{{- if and $hook (not (include "keyward.wasInstalled" .)) }}
+---
+# Created once the Job has succeeded. As a hook, it outlives the release, so that a reinstallation
+# does not initialize a lost database.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $installed }}
+  namespace: {{ quote .Release.Namespace }}
+  labels: {{- include "keyward.labels" (list . "database") | nindent 4 }}
+  annotations:
+    helm.sh/hook: pre-install,pre-upgrade
+    helm.sh/hook-weight: "1"
+{{- end }}
 {{- end }}

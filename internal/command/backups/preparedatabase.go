@@ -20,6 +20,7 @@ import (
 // cannot tell a lost database from a new one.
 type PrepareDatabase struct {
 	Init    chartInit    `cmd:"" help:"Create a new installation, unless the database has one."`
+	Check   chartCheck   `cmd:"" help:"Check that new pods can use the database."`
 	Restore chartRestore `cmd:"" help:"Restore a backup for nodes that wait for it."`
 }
 
@@ -37,16 +38,12 @@ func (c *chartInit) Run(ctx context.Context, env target.Env) error {
 		return err
 	}
 
-	empty, err := awaitDatabase(ctx, env, c.Database)
+	empty, err := awaitVerifiedDatabase(ctx, env, c.Database)
 	if err != nil {
 		return err
 	}
 	if !empty {
-		if err := installation.TrySeal(ctx, config); err != nil {
-			return cli.Hinted(err, "put the seal of this database into the Secret")
-		}
-		_, err = fmt.Fprintln(env.Stdout, "The database has an installation, and the seal unlocks it.")
-		return err
+		return checkSeal(ctx, env, config)
 	}
 
 	if err := c.requireNoBackups(ctx, env); err != nil {

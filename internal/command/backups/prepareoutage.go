@@ -56,7 +56,7 @@ func awaitDatabase(ctx context.Context, env target.Env, url string) (empty bool,
 		return databaseError(empty, readErr, probeErr)
 	})
 	if err != nil {
-		return false, fmt.Errorf("reading the database: %w", err)
+		return false, addChartTLSHint(fmt.Errorf("reading the database: %w", err))
 	}
 	return empty, nil
 }

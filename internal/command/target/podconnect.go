@@ -136,7 +136,7 @@ func (p *podTarget) localURL() string { return "https://" + p.Address }
 func explainInPod(err error) error {
 	switch {
 	case errors.Is(err, sqlstore.ErrEmpty):
-		return cli.Hinted(err, ChartRestoreHint)
+		return cli.Hinted(err, ChartRestoreHint+"; for a first installation, see #plain-manifests there")
 	case errors.Is(err, rootkey.ErrWrongSeal), errors.Is(err, os.ErrNotExist):
 		return cli.Hinted(err, "do not delete any pod, because it could not start again; "+
 			"put the original files back into the Secret")
