@@ -49,7 +49,7 @@ func TestCompany(t *testing.T) {
 	provider.SetPerson("ada", "key-users", "staff")
 	page := filepath.Join(t.TempDir(), "example-deployment.md")
 	write(t, page, strings.NewReplacer(
-		"postgres://keyward@db.example.com/keyward?sslmode=verify-full", postgrestest.Database(t, ""),
+		"postgres://keyward@db.example.com/keyward", postgrestest.Database(t, ""),
 		"https://ca.example.com/acme/acme/directory", ca.Directory,
 		"https://login.example.com/realms/staff", provider.Issuer,
 		"--client-id keyward", "--client-id "+providertest.BasicClientID,

@@ -29,9 +29,6 @@ func TestManual(t *testing.T) {
 
 func installForProduction(c *cluster) {
 	c.follow("install")
-	c.setValue(c.documentedValue("installed"))
-	c.follow("installed")
-	c.await("never", "helm get values keyward -o json | jq -r .initialize")
 	c.wantFullBackups(1)
 	c.follow("access")
 

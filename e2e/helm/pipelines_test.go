@@ -58,7 +58,6 @@ func TestRenderedChart(t *testing.T) {
 			jq '.items[0].status.phase == "Running"'`)
 
 		c.run("primary start; " + awaitRollouts)
-		c.sync("initialize", "never")
 		c.createKeyStore()
 	})
 
@@ -68,7 +67,7 @@ func TestRenderedChart(t *testing.T) {
 			c.run(awaitRollouts)
 		})
 		c.awaitBackup()
-		c.awaitJobs("Complete")
+		c.awaitJobs("Complete Complete")
 		c.wantFullBackups(0)
 	})
 
@@ -95,11 +94,11 @@ func TestRenderedChart(t *testing.T) {
 
 	c.step("leftover restore value", func(c *cluster) {
 		c.sync("jobAnnotations", "{change: one}")
-		c.awaitJobs("Complete Complete Complete")
+		c.awaitJobs("Complete Complete Complete Complete")
 
 		c.run("lose_database; replace_pods -l app")
 		c.sync("jobAnnotations", "{change: two}")
-		c.awaitJobs("Complete Complete Complete Failed")
+		c.awaitJobs("Complete Complete Complete Complete Failed")
 		c.wantEmptyDatabase()
 
 		c.sync("restore", "{id: second}")

@@ -23,12 +23,16 @@ const chartDir = "../../charts/keyward"
 
 var update = flag.Bool("update", false, "rewrite the plain manifests")
 
-// render runs `helm template` with a values file. It does not contact any cluster.
+// render runs `helm template` with a values file. It does not contact any cluster. The backup
+// destination has a default.
 func render(t *testing.T, values string, flags ...string) (string, error) {
 	requirePrograms(t, "helm")
 
 	helm := exec.Command("helm", "template", "keyward", chartDir,
 		"--set", "image.repository="+repository, "--values", "-")
+	if !strings.Contains(values, "backup:") {
+		helm.Args = append(helm.Args, "--set", "backup.bucket=s3://backups")
+	}
 	helm.Args = append(helm.Args, flags...)
 	helm.Stdin, helm.Stderr = strings.NewReader(values), t.Output()
 
@@ -53,7 +57,7 @@ func TestManifests(t *testing.T) {
 	onlyForHelm := regexp.MustCompile(`(?m)^ *(# Source|namespace|helm.sh/chart|app.kubernetes.io/managed-by): .*\n|^\n`)
 
 	for name, template := range map[string]string{"kubernetes.yaml": "nodes", "kubernetes-hsms.yaml": "hsms"} {
-		rendered := must.Value(render(t, "{initialize: always, hsms: {replicas: 3}}",
+		rendered := must.Value(render(t, "{backup: {bucket: none}, hsms: {replicas: 3}}",
 			"--show-only", "templates/"+template+".yaml"))(t)
 		want := header + strings.ReplaceAll(onlyForHelm.ReplaceAllString(rendered, ""), version.Release, "VERSION")
 
@@ -75,7 +79,9 @@ func TestInvalidValues(t *testing.T) {
 		"url: kms.example.com",
 		"backup: {bucket: backups}",
 		"backup: {bucket: 's3://backups', claim: backups}",
-		"restore: {id: today}",
+		"backup: {keep: 7}",
+		"initialize: always",
+		"{backup: {bucket: none}, restore: {id: today}}",
 		"restore: {from: 's3://backups'}",
 		"settings: {database: 'postgres://keyward:secret@db/keyward'}",
 		"env: [{name: KEYWARD_SEAL_PASSPHRASE, value: secret}]",
@@ -94,10 +100,14 @@ func TestRenderedValues(t *testing.T) {
 		{"settings: {seal: 'aws-kms:KEY'}", `"seal": "aws-kms:KEY"`, "seal.key"},
 		{"userID: null", "runAsNonRoot: true", "65532"},
 		{"podLabels: {team: kms, app: other}", "team: kms", "app: other"},
+		{"{}", "sync-wave", "KEYWARD_INSTALLED"},
 		{"initialize: never", "KEYWARD_NO_INIT", "prepare-database"},
+		{"backup: {bucket: none}", "KEYWARD_NO_INIT", "prepare-database"},
+		{"backup: {bucket: none}", `"hasJobs": false`, `"backups"`},
 		{"backup: {claim: backups}", "backup-nightly", "backup-first"},
 		{"{backup: {claim: backups}, restore: {id: 1}}", "KEYWARD_RESTORE_HISTORY", "helm.sh/hook"},
-		{"{initialize: always, restore: {id: 1, from: a}}", "KEYWARD_NO_INIT", "- init"},
+		{"restore: {id: 1}", "KEYWARD_NO_INIT", "- init"},
+		{"restore: {id: 1}", "- restore", "sync-wave"},
 		{"hsms: {replicas: null}", "kind: PersistentVolumeClaim", "keyward-hsms"},
 		{"env: [{name: KEYWARD_DATABASE, valueFrom: {secretKeyRef: {name: pg, key: uri}}}]", "key: uri", "key: database"},
 		{"{databaseCA: {secret: pg}, env: [{name: PGSSLMODE, value: verify-ca}]}", "verify-ca", "verify-full"},

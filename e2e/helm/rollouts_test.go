@@ -24,7 +24,8 @@ func TestHSMPods(t *testing.T) {
 
 	c.step("first start", func(c *cluster) {
 		c.run(createSecrets)
-		c.run(install + "--set replicas=2,hsms.replicas=3,outageGrace=5m,events.enabled=false")
+		c.run(install + "--set replicas=2,hsms.replicas=3,outageGrace=5m,events.enabled=false " +
+			"--set backup.bucket=none")
 		c.run(`keyward admin transfer-admin alice >alice.env
 			keyward admin create-key-store Payments --hsms 3`)
 		c.encrypt()
@@ -106,6 +107,9 @@ func TestMoveToChart(t *testing.T) {
 
 	c.run(createSecrets)
 	c.run("kubectl apply --warnings-as-errors -f kubernetes.yaml -f kubernetes-hsms.yaml")
+	c.await("empty-database", "get_from_nodes /readyz | cut -d' ' -f2 | sort -u")
+	c.wantEmptyDatabase()
+	c.follow("initialize")
 	c.run(awaitRollouts)
 	c.createKeyStore()
 

@@ -34,6 +34,7 @@ spec: {accessModes: [ReadWriteMany], resources: {requests: {storage: 5Gi}}}`)
 		c.follow("access")
 		c.run("grep eu-west-1 alice.env")
 	})
+	c.step("unverified database", stopUnverifiedUpgrade)
 	c.step("renewed certificate", renewCertificate)
 	c.step("renewed database CA", renewDatabaseCA)
 	c.step("lost database and seal", restoreWithPassphrase)
@@ -73,6 +74,16 @@ func installAfterFailures(c *cluster) {
 	}
 }
 
+// stopUnverifiedUpgrade requires that no workload changes if new pods could not verify the database.
+func stopUnverifiedUpgrade(c *cluster) {
+	const generations = "kubectl get deployments,statefulsets,cronjobs -o jsonpath={..metadata.generation}"
+	before := c.run(generations)
+
+	c.run("fails " + upgrade + "--set databaseCA.secret= 2>&1 | grep databaseCA.secret")
+	c.await(before, generations)
+	c.encrypt()
+}
+
 func renewDatabaseCA(c *cluster) {
 	const containers = "kubectl get pods -l app=keyward -o jsonpath={..containerID}"
 	before := c.run(containers)
@@ -100,6 +111,10 @@ func restoreWithPassphrase(c *cluster) {
 	c.await("", "kubectl get pods -l '!job-name' -o name")
 	c.run(`kubectl get secret/keyward secret/keyward-tls pvc/backups pvc/position-keyward-events-0
 		lose_database`)
+
+	c.wantStatus(1, install+withClaim+"--set backup.claim=,backup.bucket=none") // only the receipt tells
+	c.wantEmptyDatabase()
+	c.run("helm uninstall keyward; kubectl delete configmap keyward-installed")
 
 	c.wantStatus(1, install+withClaim) // the backups show that this is not the first installation
 	c.wantStatus(1, upgrade)

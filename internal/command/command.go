@@ -84,7 +84,7 @@ type commands struct {
 	LoginCredentials access.LoginCredentials `cmd:"" hidden:"" help:"Print single sign-on credentials. The AWS CLI and SDKs run this command."`
 	RecordStartup    hosts.RecordStartup     `cmd:"" hidden:"" help:"Save the settings of a service that has started. The systemd units run this command."`
 	CheckRestart     hosts.CheckRestart      `cmd:"" hidden:"" help:"Fail if a running service would not start again. The package runs this command."`
-	PrepareDatabase  backups.PrepareDatabase `cmd:"" hidden:"" help:"Initialize, check or restore the database of nodes. The Helm chart runs these commands."`
+	PrepareDatabase  backups.PrepareDatabase `cmd:"" hidden:"" help:"Initialize or restore the database of nodes. The Helm chart runs these commands."`
 	Propose          proposeCommand          `cmd:"" hidden:"" passthrough:"" help:"Print the completions of a command line."`
 	VersionFlag      kong.VersionFlag        `name:"version" hidden:"" help:"Print the version."`
 }

@@ -36,6 +36,16 @@ backups as evidence, so without them it never initializes.
 {{- end }}
 
 {{/*
+Metadata of the workloads that stop an old pod before a new one works. A rendered chart has no hook,
+so Argo CD applies them only after the API nodes have rolled out. A restore needs all pods at once.
+*/}}
+{{- define "keyward.afterNodes" -}}
+{{- if not (or .Values.restore.id (include "keyward.underHelm" .)) }}
+  annotations: { argocd.argoproj.io/sync-wave: "1" }
+{{- end }}
+{{- end }}
+
+{{/*
 Helm repeats the first backup until it has succeeded. A rendered chart has none, because it would
 be part of every sync, and each full backup displaces a nightly one.
 */}}

@@ -15,6 +15,7 @@ template: {{- include "keyward.pod" (set . "restart" "Never") | nindent 2 }}
 apiVersion: batch/v1
 kind: CronJob
 metadata: {{- include "keyward.metadata" (list . "backup-nightly") | nindent 2 }}
+  {{- include "keyward.afterNodes" . }}
   {{- if $first }}
   annotations: { keyward/first-backup: required }
   {{- end }}
@@ -28,6 +29,7 @@ spec:
 apiVersion: apps/v1
 kind: Deployment
 metadata: {{- include "keyward.metadata" (list . "backup-continuous") | nindent 2 }}
+  {{- include "keyward.afterNodes" . }}
 spec:
   replicas: 1
   strategy: { type: Recreate }

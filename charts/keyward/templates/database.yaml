@@ -9,10 +9,9 @@ resource, which all tools treat alike.
 {{- if or $restore.id $hook $mayInitialize -}}
 
 {{- $installed := include "keyward.installedReceipt" . -}}
-{{- $s3Config := print "--s3-config=" (include "keyward.s3Config" .) -}}
 {{- $backups := include "keyward.backups" . -}}
 {{- $pod := dict "root" . "component" "database" "restart" "Never" -}}
-{{- $args := list "prepare-database" "init" (print "--backups=" $backups) $s3Config -}}
+{{- $args := list "prepare-database" "init" (print "--backups=" $backups) -}}
 {{- $retries := 0 -}}
 
 {{- if $restore.id -}}
@@ -31,7 +30,6 @@ Helm also leaves a receipt. A rendered one would be applied before the Job has r
 {{- $from := $restore.from | default $backups | required "set restore.from to the backups' location" -}}
 {{- $nodes := printf "--nodes=%s:4766" (include "keyward.app" (list . "nodes")) -}}
 {{- $args = concat (list "prepare-database" "restore" $from $nodes) $restore.args -}}
-{{- $args = append $args $s3Config -}}
 
 {{- if $hook -}}
 # Created once the Job has succeeded. As a hook, it outlives rollbacks and the release.
@@ -50,7 +48,7 @@ data:
 {{- end -}}
 
 {{- else if not $mayInitialize -}}
-{{- $args = list "prepare-database" "check" (print "--receipt=" $installed) -}}
+{{- $_ := set $pod "env" (list (dict "name" "KEYWARD_INSTALLED" "value" $installed)) -}}
 
 {{- else if not $hook -}}
 {{- /* Applying a failed Job again would not repeat it, so it retries until the cause is fixed. */ -}}
@@ -58,6 +56,7 @@ data:
 {{- $retries = 10000 -}}
 {{- end -}}
 
+{{- $args = append $args (print "--s3-config=" (include "keyward.s3Config" .)) -}}
 {{- $template := include "keyward.pod" (set $pod "args" $args) }}
 ---
 apiVersion: batch/v1

@@ -4,6 +4,7 @@
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: {{- include "keyward.metadata" (list . "events") | nindent 2 }}
+  {{- include "keyward.afterNodes" . }}
 spec:
   replicas: 1
   selector:

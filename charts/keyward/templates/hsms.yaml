@@ -15,6 +15,7 @@ spec:
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: {{- include "keyward.metadata" (list . "hsms") | nindent 2 }}
+  {{- include "keyward.afterNodes" . }}
 spec:
   replicas: {{ $replicas }}
   selector:

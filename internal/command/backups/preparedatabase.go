@@ -20,18 +20,19 @@ import (
 // cannot tell a lost database from a new one.
 type PrepareDatabase struct {
 	Init    chartInit    `cmd:"" help:"Create a new installation, unless the database has one."`
-	Check   chartCheck   `cmd:"" help:"Check that new pods can use the database."`
 	Restore chartRestore `cmd:"" help:"Restore a backup for nodes that wait for it."`
 }
 
 type chartInit struct {
 	target.NoDiscovery
 	Backups string `help:"Refuse to create one if this destination has backups. Empty if there is no destination." allowempty:"" placeholder:"PATH" s3:""`
+	Receipt string `help:"Refuse to create one, because this ConfigMap records an earlier one." env:"KEYWARD_INSTALLED" placeholder:"NAME"`
 	cli.S3Flag
 	target.RootKeyFlags
 }
 
 // Run creates only the tables and the root key. The first node does the rest, with its settings.
+// Before an upgrade, it only checks that new pods could use the database.
 func (c *chartInit) Run(ctx context.Context, env target.Env) error {
 	config, err := c.Selected(env)
 	if err != nil {
@@ -43,9 +44,16 @@ func (c *chartInit) Run(ctx context.Context, env target.Env) error {
 		return err
 	}
 	if !empty {
-		return checkSeal(ctx, env, config)
+		if err := installation.TrySeal(ctx, config); err != nil {
+			return cli.Hinted(err, "put the seal of this database into the Secret")
+		}
+		_, err = fmt.Fprintln(env.Stdout, "The database has an installation, and the seal unlocks it.")
+		return err
 	}
 
+	if err := c.requireFirstInstallation(); err != nil {
+		return err
+	}
 	if err := c.requireNoBackups(ctx, env); err != nil {
 		return err
 	}

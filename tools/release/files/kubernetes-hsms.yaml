@@ -43,6 +43,7 @@ metadata:
     app.kubernetes.io/instance: keyward
     app.kubernetes.io/name: keyward
     app.kubernetes.io/version: VERSION
+  annotations: { argocd.argoproj.io/sync-wave: "1" }
 spec:
   replicas: 3
   selector:
@@ -132,6 +133,8 @@ spec:
               value: /tmp/config
             - name: KEYWARD_ENDPOINT_DIR
               value: /tmp/endpoint
+            - name: KEYWARD_NO_INIT
+              value: "true"
             - name: KEYWARD_HSM_ADDRESS
               valueFrom:
                 fieldRef:

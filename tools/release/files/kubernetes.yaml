@@ -137,6 +137,8 @@ spec:
               value: /tmp/config
             - name: KEYWARD_ENDPOINT_DIR
               value: /tmp/endpoint
+            - name: KEYWARD_NO_INIT
+              value: "true"
           resources:
             limits:
               memory: 1Gi
