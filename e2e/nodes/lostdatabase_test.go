@@ -59,6 +59,18 @@ func TestFirstNodesShareDirectories(t *testing.T) {
 	keywardtest.Nodes(t, postgrestest.Database(t, ""), 3, keywardtest.Options{Args: shared})
 }
 
+func TestLostDatabaseBeforeFirstLogFile(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+
+	options := keywardtest.Options{Args: []string{"--trail", dir + "/trail"}}
+	node := keywardtest.Nodes(t, postgrestest.Database(t, ""), 1, options)[0]
+	node.Kill()
+
+	node.Shell(dir, `fails 1 timeout 30 keyward serve --listen 127.0.0.1:0 --drain 0s --trail trail \
+		--seal-key "$SEAL_KEY" --database '`+postgrestest.Database(t, "")+`'`, "")
+}
+
 // TestChartInitializesOnce runs the chart's Job as Helm does after the first installation.
 func TestChartInitializesOnce(t *testing.T) {
 	t.Parallel()

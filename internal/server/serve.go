@@ -5,15 +5,18 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"path/filepath"
 	"strings"
 	"sync"
 	"time"
 
+	"keyward/internal/base/durable"
 	"keyward/internal/base/hardening"
 	"keyward/internal/installation"
 	"keyward/internal/nodes/follow"
 	"keyward/internal/nodes/lease"
 	"keyward/internal/services/cloudhsm/hosts"
+	"keyward/internal/services/cloudtrail"
 	"keyward/internal/storage/postgres"
 )
 
@@ -205,6 +208,10 @@ func (n *node) openData(ctx context.Context) error {
 }
 
 func (n *node) openFiles(ctx context.Context) error {
+	if n.config.Trail != "" {
+		// Marks the directory as in use before the first file is due. A delivery reports any failure.
+		_ = durable.Mkdir(filepath.Join(n.config.Trail, cloudtrail.LogsDir))
+	}
 	return n.openTrail(ctx, n.config.Trail, true)
 }
 

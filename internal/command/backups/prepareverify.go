@@ -35,6 +35,6 @@ func addChartTLSHint(err error) error {
 	if !errors.Is(err, postgres.ErrUnverified) {
 		return err
 	}
-	return cli.Hinted(err, "change the URL in the Secret, or set databaseCA.secret in the chart's values "+
-		"instead of sslrootcert; then repeat the command")
+	return cli.Hinted(err, "the URL is in the Secret; for a private CA, set databaseCA.secret in the "+
+		"chart's values instead of sslrootcert")
 }
