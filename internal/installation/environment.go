@@ -1,8 +1,10 @@
 package installation
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"slices"
 	"strings"
@@ -11,6 +13,7 @@ import (
 	"keyward/internal/base/durable"
 	"keyward/internal/base/secret"
 	"keyward/internal/base/servicedir"
+	"keyward/internal/base/shellenv"
 	"keyward/internal/base/usertext"
 )
 
@@ -52,14 +55,43 @@ func (e Environment) Variables() []string {
 	return all
 }
 
-// Script returns commands that set the environment variables in a shell.
+// Script returns commands that set the environment variables in a shell, and remove conflicting ones.
 func (e Environment) Script() string {
 	var text strings.Builder
+	text.WriteString(e.reset())
 	for _, variable := range e.Variables() {
 		name, value, _ := strings.Cut(variable, "=")
-		text.WriteString("export " + name + "='" + strings.ReplaceAll(value, "'", `'\''`) + "'\n")
+		text.WriteString(shellenv.Export(name, value))
 	}
 	return text.String()
+}
+
+func (e Environment) reset() string { return shellenv.Reset(e.Endpoint, e.AccessKeyID != "") }
+
+// UpdateAccountFiles adds the commands of shellenv.Reset to each env-ACCOUNT that lacks them. Unlike
+// EnvFile, these files have the only copy of their access keys, so they are never generated again.
+func (d Dir) UpdateAccountFiles() error {
+	names, err := fs.Glob(os.DirFS(string(d)), EnvFile+"-"+strings.Repeat("[0-9]", 12))
+	for _, name := range names {
+		err = errors.Join(err, addReset(d.Path(name)))
+	}
+	return err
+}
+
+func addReset(path string) error {
+	if info, err := os.Lstat(path); err != nil || !info.Mode().IsRegular() {
+		return err
+	}
+	text, err := os.ReadFile(path)
+	if err != nil || !bytes.HasPrefix(text, []byte("export AWS_ENDPOINT_URL=")) {
+		return err
+	}
+
+	e, err := ReadEnvironment(path)
+	if err != nil {
+		return err
+	}
+	return durable.WriteFile(path, append([]byte(e.reset()), text...))
 }
 
 // Write makes a file for shells to source, readable to its owner only.

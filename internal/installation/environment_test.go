@@ -1,6 +1,7 @@
 package installation
 
 import (
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -8,6 +9,8 @@ import (
 	"testing"
 
 	"keyward/internal/base/secret"
+	"keyward/internal/base/shellenv"
+	"keyward/internal/keywardtest/must"
 )
 
 // TestEnvironmentFile reads DIR/env in the ways that scripts do. Those with xargs split values at spaces.
@@ -23,8 +26,8 @@ func TestEnvironmentFile(t *testing.T) {
 	forAWS := slices.DeleteFunc(slices.Clone(all), func(v string) bool { return strings.HasPrefix(v, ServerVariable) })
 	for script, want := range map[string][]string{
 		`. "$0" && env`: all,
-		`env $(sed 's/^export //' "$0" | xargs) env`:       forAWS,
-		`export $(sed 's/^export //' "$0" | xargs) && env`: forAWS,
+		`env $(sed -n 's/^export //p' "$0" | xargs) env`:       forAWS,
+		`export $(sed -n 's/^export //p' "$0" | xargs) && env`: forAWS,
 	} {
 		printed, err := exec.Command("sh", "-c", script, file).CombinedOutput()
 		if err != nil {
@@ -35,6 +38,27 @@ func TestEnvironmentFile(t *testing.T) {
 			if !slices.Contains(strings.Split(string(printed), "\n"), variable) {
 				t.Errorf("%s does not set %s", script, variable)
 			}
+		}
+	}
+}
+
+func TestUpdateAccountFiles(t *testing.T) {
+	dir := Dir(t.TempDir())
+	const old = "export AWS_ENDPOINT_URL='http://127.0.0.1:4766'\nexport AWS_ACCESS_KEY_ID='A'\nexport OWN=1\n"
+	want := map[string]string{
+		"env-444455556666": shellenv.Reset("http://127.0.0.1:4766", true) + old,
+		"env-notes":        old,
+	}
+	for name := range want {
+		must.Do(t, os.WriteFile(dir.Path(name), []byte(old), 0o600))
+	}
+
+	for range 2 {
+		must.Do(t, dir.UpdateAccountFiles())
+	}
+	for name, text := range want {
+		if got := string(must.Get(os.ReadFile(dir.Path(name)))); got != text {
+			t.Errorf("%s is\n%s", name, got)
 		}
 	}
 }

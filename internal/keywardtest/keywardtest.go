@@ -377,6 +377,9 @@ func variables(t testing.TB, script string) map[string]string {
 	t.Helper()
 	all := map[string]string{}
 	for line := range strings.Lines(script) {
+		if strings.HasSuffix(line, ";\n") { // removes conflicting variables
+			continue
+		}
 		name, value, ok := strings.Cut(strings.TrimSuffix(strings.TrimPrefix(line, "export "), "\n"), "=")
 		if !ok {
 			t.Fatalf("the environment has the line %q", line)

@@ -92,6 +92,9 @@ func (i *standalone) listen(ctx context.Context) error {
 	if err := i.environment(ctx).Write(i.config.path(installation.EnvFile)); err != nil {
 		return err
 	}
+	if err := i.data.Dir.UpdateAccountFiles(); err != nil {
+		i.config.Log.Warn("updating the env files of other accounts failed", "error", err)
+	}
 	return i.openSocket(i.data.Dir.Listen)
 }
 

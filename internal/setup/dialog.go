@@ -165,8 +165,10 @@ func (h *host) printNextSteps() error {
 	}
 
 	h.printf("\nClients need their own credentials, and these variables:\n")
-	h.printf("  export AWS_ENDPOINT_URL=%[1]s AWS_ENDPOINT_URL_STS=%[1]s\n", terminal.Command(public.String()))
-	h.printf("  export AWS_REGION=%[1]s AWS_DEFAULT_REGION=%[1]s\n", terminal.Command(endpoint.Region))
+	client := installation.Environment{Endpoint: public.String(), Region: endpoint.Region}
+	for line := range strings.Lines(client.Script()) {
+		h.printf("  %s", line)
+	}
 	if endpoint.CABundle != "" {
 		h.printf("  export AWS_CA_BUNDLE=$PWD/endpoint.crt  # a copy of %s\n", endpoint.CABundle)
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/config"
 
+	"keyward/internal/base/shellenv"
 	"keyward/internal/base/terminal"
 	"keyward/internal/command/cli"
 	"keyward/internal/command/login"
@@ -120,11 +121,17 @@ func (p *profile) setUp(env cli.Env, s *login.Session) error {
 		return cli.Hinted(fmt.Errorf("writing the profile to %s: %w", p.file, err), "add the lines above to that file yourself")
 	}
 	_, _ = fmt.Fprintf(env.Stderr, "To use the profile in %s with the AWS CLI, SDKs and keyward:\n\n", terminal.Visible(p.file))
-	overriding := slices.DeleteFunc([]string{"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_STS"},
-		func(name string) bool { return env.Getenv(name) == "" })
+	overriding := slices.Concat(
+		[]string{"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_STS"},
+		shellenv.Credentials, shellenv.Endpoints, shellenv.Options,
+	)
+	overriding = slices.DeleteFunc(overriding, func(name string) bool {
+		return env.Getenv(name) == "" || name == "AWS_PROFILE"
+	})
 	if len(overriding) > 0 {
 		_, _ = fmt.Fprintln(env.Stdout, "unset", strings.Join(overriding, " "))
 	}
+	_, _ = fmt.Fprint(env.Stdout, shellenv.BypassProxy(i.Endpoint))
 	_, err = fmt.Fprintf(env.Stdout, "export AWS_PROFILE=%s\n", p.name)
 	return err
 }

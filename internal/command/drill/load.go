@@ -5,10 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
-
-	"keyward/internal/installation"
 )
 
 // LoadLog returns the file with the output of StartLoad's clients.
@@ -19,12 +16,11 @@ func (s *Site) StartLoad(ctx context.Context, clients int) error {
 	if s.Before.KeyARN == "" {
 		return errors.New("cannot generate load: the key store has no usable key")
 	}
-	environment, err := installation.ReadEnvironment(filepath.Join(s.Data, "env"))
+	command, err := s.cli.command(context.WithoutCancel(ctx),
+		"load", "--key-id", Alias, "--clients", fmt.Sprint(clients), "--duration", "12h")
 	if err != nil {
 		return err
 	}
-	command := exec.CommandContext(context.WithoutCancel(ctx), s.Program, "load", "--key-id", Alias, "--clients", fmt.Sprint(clients), "--duration", "12h")
-	command.Env = append(command.Environ(), environment.Variables()...)
 	out, err := os.OpenFile(LoadLog(s.Data), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return fmt.Errorf("opening the load generator's log: %w", err)

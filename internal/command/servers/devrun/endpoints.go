@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"strings"
 
+	"keyward/internal/base/shellenv"
 	"keyward/internal/installation"
 )
 
@@ -57,7 +58,7 @@ func (env variables) keepOtherEndpoints(p profiles, emulator *url.URL) {
 
 func (env variables) useServer(server installation.Environment) {
 	maps.Copy(env, parseVariables(server.Variables()))
-	for _, name := range disabled {
+	for _, name := range shellenv.Options {
 		env[name] = "false"
 	}
 

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"keyward/internal/base/shellenv"
 	"keyward/internal/installation"
 )
 
@@ -61,7 +62,7 @@ func parseVariables(list []string) variables {
 }
 
 func (env variables) hideCredentials() {
-	for _, name := range slices.Concat(conflicting...) {
+	for _, name := range slices.Concat(shellenv.Credentials, shellenv.Endpoints, []string{"AWS_CA_BUNDLE"}) {
 		delete(env, name)
 	}
 	for _, prefix := range hiddenPrefixes {

@@ -1,52 +1,23 @@
 package devrun
 
 import (
-	"fmt"
 	"net/url"
-	"strings"
 
+	"keyward/internal/base/shellenv"
 	"keyward/internal/installation"
 )
 
-// conflicting lists the variables that take precedence over AWS_ENDPOINT_URL or the access key, or
-// make a client fail. Each row is one line of Script.
-//
-// They cannot simply be emptied: botocore would look for a profile named "". Script unsets the
-// service endpoints instead of redirecting them, so that an env file can still be sourced later.
-var conflicting = [][]string{
-	{"AWS_PROFILE", "AWS_DEFAULT_PROFILE", "AWS_ROLE_ARN", "AWS_WEB_IDENTITY_TOKEN_FILE"},
-	{"AWS_SESSION_TOKEN", "AWS_SECURITY_TOKEN", "AWS_CREDENTIAL_EXPIRATION", "AWS_CA_BUNDLE"},
-	{"AWS_ENDPOINT_URL_KMS", "AWS_ENDPOINT_URL_IAM", "AWS_ENDPOINT_URL_CLOUDHSM_V2"},
-}
-
-// disabled lists the options with which SDKs ignore or reject a custom endpoint. They are set to
-// false, because a profile can enable them too.
-var disabled = []string{
-	"AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "AWS_USE_FIPS_ENDPOINT", "AWS_USE_DUALSTACK_ENDPOINT",
-}
-
-// Script returns the commands that connect bash, zsh or fish to a server. Scripts parse the lines
-// that begin with "export", so each of those sets one variable to a literal value.
+// Script returns the commands that connect a shell to a server, and to its emulator if it has one.
 func Script(server installation.Environment, emulator *url.URL) string {
-	var text strings.Builder
-
-	// fish has no unset. Without -g, it would permanently delete the user's universal variables.
-	text.WriteString("type unset >/dev/null 2>&1 || alias unset='set -eg'\n")
-	for _, names := range conflicting {
-		fmt.Fprintln(&text, "unset", strings.Join(names, " "))
+	script := server.Script()
+	if emulator == nil {
+		return script
 	}
 
-	// $no_proxy would fail under set -u, and fish has no ${no_proxy-}.
-	fmt.Fprintf(&text, `eval 'export no_proxy="%s,$(printenv no_proxy || printenv NO_PROXY)"'`+"\n",
-		proxyException(server, emulator))
-
-	for _, name := range disabled {
-		fmt.Fprintf(&text, "export %s='false'\n", name)
+	if endpoint, err := url.Parse(server.Endpoint); err != nil || endpoint.Hostname() != emulator.Hostname() {
+		script = shellenv.BypassProxy(emulator.String()) + script
 	}
-	if emulator != nil {
-		fmt.Fprintf(&text, "export %s_%s='%s'\n", endpointVariable, directService, emulator)
-	}
-	return text.String() + server.Script()
+	return script + shellenv.Export(endpointVariable+"_"+directService, emulator.String())
 }
 
 // proxyException returns the entries for no_proxy of the server and of its emulator, if it has one.
@@ -57,15 +28,7 @@ func proxyException(server installation.Environment, emulator *url.URL) string {
 	}
 
 	if emulator != nil && emulator.Hostname() != endpoint.Hostname() {
-		return noProxyEntries(endpoint) + "," + noProxyEntries(emulator)
+		return shellenv.NoProxy(endpoint) + "," + shellenv.NoProxy(emulator)
 	}
-	return noProxyEntries(endpoint)
-}
-
-func noProxyEntries(endpoint *url.URL) string {
-	host := endpoint.Hostname()
-	if strings.Contains(host, ":") { // Python compares IPv6 addresses with brackets, curl without
-		return host + ",[" + host + "]"
-	}
-	return host
+	return shellenv.NoProxy(endpoint)
 }
