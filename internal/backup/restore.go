@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"keyward/internal/base/durable"
+	"keyward/internal/base/gitignore"
 	"keyward/internal/base/rootkey"
 	"keyward/internal/base/secret"
 	"keyward/internal/installation"
@@ -138,7 +139,7 @@ func Restore(ctx context.Context, r Restoration) (made Restored, err error) {
 		if uncleared != nil || r.Database != "" { // the database may be filled, if the answer to COMMIT was lost
 			return made, errors.Join(err, uncleared)
 		}
-		return made, errors.Join(err, t.end())
+		return made, errors.Join(err, gitignore.Remove(string(t.dir)), t.end())
 	}
 	if err := t.placeTrail(); err != nil {
 		return made, err
@@ -179,6 +180,9 @@ func (t target) begin(ctx context.Context) (unlock func() error, err error) {
 	if err == nil {
 		err = t.clear()
 	}
+	if err == nil {
+		_ = t.dir.HideFromGit(t.SealConfig) // startup tries again, and logs a failure
+	}
 	if err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
@@ -202,8 +206,8 @@ func (t target) mark(ctx context.Context) error {
 	return durable.WriteFile(t.dir.Path(installation.RestoringFile), installation.NewRestoreMark(t.Request))
 }
 
-// requireEmpty returns ErrNotEmpty if the directory has files. Those of an interrupted restore do not count, nor do the lock and the operator's
-// seal.
+// requireEmpty returns ErrNotEmpty if the directory has files. Those of an interrupted restore do not count, nor do the lock, .gitignore and the
+// operator's seal.
 func (t target) requireEmpty() error {
 	if restoring, err := installation.Exists(t.dir.Path(installation.RestoringFile)); restoring || err != nil {
 		return err
@@ -213,6 +217,7 @@ func (t target) requireEmpty() error {
 		return err
 	}
 	allowed := []string{t.dir.Path(installation.LockFile), t.dir.Path("lost+found"), t.dir.Path(installation.SealKeyFile), t.SealKey, t.SealPassphraseFile}
+	allowed = append(allowed, t.dir.Path(gitignore.Name))
 	for _, e := range entries {
 		if path := t.dir.Path(e.Name()); !slices.Contains(allowed, path) {
 			return fmt.Errorf("%w, but found %s", ErrNotEmpty, path)

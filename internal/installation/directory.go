@@ -152,6 +152,9 @@ func (d directory) openOrCreateRoot(ctx context.Context) (*rootkey.Ring, error) 
 	if err != nil {
 		return nil, err
 	}
+	if err := d.HideFromGit(d.SealConfig); err != nil { // a full disk must not prevent a startup
+		d.Log.Warn(err.Error())
+	}
 	sealer, err := d.sealer(ctx)
 	switch {
 	case err != nil || key:

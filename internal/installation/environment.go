@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	"keyward/internal/base/durable"
+	"keyward/internal/base/gitignore"
 	"keyward/internal/base/secret"
 	"keyward/internal/base/servicedir"
 	"keyward/internal/base/shellenv"
@@ -114,6 +115,8 @@ func (e Environment) write(path string) error {
 	if err != nil {
 		return fmt.Errorf("writing the environment: %w", err)
 	}
+
+	_ = gitignore.File(path) // the file may have the only copy of an access key, so it must count as written
 	return nil
 }
 

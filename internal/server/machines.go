@@ -70,6 +70,7 @@ func (n *node) openMachine(ctx context.Context, authority *cloudhsm.Authority) e
 		return err
 	}
 	n.onClose(lock.Close)
+	n.hideFromGit(n.config.HSMs, installation.HSMNames)
 	m := hosts.Machine{Node: n.data.Node.ID, Address: n.config.HSMAddress, Zone: n.config.HSMZone}
 	if m.ID, err = machineID(n.config.HSMs); err != nil {
 		return err

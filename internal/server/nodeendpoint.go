@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"keyward/internal/base/durable"
+	"keyward/internal/base/gitignore"
 	"keyward/internal/endpointcert"
 	"keyward/internal/installation"
 )
@@ -61,5 +62,17 @@ func (n *node) makeEndpointDir() (installation.Dir, error) {
 	if err != nil {
 		return "", err
 	}
-	return installation.Dir(dir), durable.Mkdir(dir)
+	if err := durable.Mkdir(dir); err != nil {
+		return "", err
+	}
+
+	n.hideFromGit(dir, installation.EndpointNames)
+	return installation.Dir(dir), nil
+}
+
+// hideFromGit only logs a failure, because requests need no disk.
+func (n *node) hideFromGit(dir string, names []string) {
+	if err := gitignore.Directory(dir, names...); err != nil {
+		n.config.Log.Warn(err.Error())
+	}
 }

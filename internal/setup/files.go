@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"keyward/internal/base/durable"
+	"keyward/internal/base/gitignore"
 	"keyward/internal/base/runas"
 	"keyward/internal/systemd"
 )
@@ -27,13 +28,20 @@ const (
 	sealOptionsVariable = "KEYWARD_SEAL_OPTIONS"
 )
 
-// makeConfigDir creates a directory that the service can enter, whatever the umask.
+// makeConfigDir creates a directory that the service can enter, whatever the umask. etckeeper, which
+// commits /etc to Git, skips its secrets.
 func makeConfigDir() error {
-	if entries, err := os.ReadDir(configDir); err == nil && len(entries) > 0 {
-		return nil
+	if entries, err := os.ReadDir(configDir); err != nil || len(entries) == 0 {
+		if err := errors.Join(durable.Mkdir(configDir), os.Chmod(configDir, 0o755)); err != nil {
+			return err
+		}
 	}
-	return errors.Join(durable.Mkdir(configDir), os.Chmod(configDir, 0o755))
+
+	_ = gitignore.Names(configDir, configSecrets...) // configuration management may have made it read-only
+	return nil
 }
+
+var configSecrets = []string{"*.key", "*.key.*", "backup-passphrase*", "backup-s3*", "node", "seal-options"}
 
 // writeConfig atomically writes a configuration file. An existing file keeps its owner and mode. A
 // new one belongs to root and to the service's group.

@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"keyward/internal/base/durable"
+	"keyward/internal/base/gitignore"
 	"keyward/internal/base/servicedir"
 	"keyward/internal/installation"
 	"keyward/internal/systemd"
@@ -84,7 +85,8 @@ func (h *host) oldEntries() (names []string, err error) {
 	entries, err := os.ReadDir(string(h.data))
 	for _, entry := range entries {
 		name := entry.Name()
-		if name != "lost+found" && name != installation.LockFile && !strings.HasPrefix(name, replacedPrefix) {
+		stays := slices.Contains([]string{"lost+found", installation.LockFile, gitignore.Name}, name)
+		if !stays && !strings.HasPrefix(name, replacedPrefix) {
 			names = append(names, name)
 		}
 	}

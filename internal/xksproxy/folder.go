@@ -19,6 +19,7 @@ import (
 	"keyward/internal/api/xks"
 	"keyward/internal/base/durable"
 	"keyward/internal/base/filelock"
+	"keyward/internal/base/gitignore"
 	"keyward/internal/base/secret"
 	"keyward/internal/base/usertext"
 	"keyward/internal/pkcs11/device"
@@ -115,6 +116,9 @@ func (f Folder) Create(s Settings) error {
 		if err := f.CheckUnused(); err != nil {
 			return err
 		}
+		if err := f.hideFromGit(); err != nil {
+			return err
+		}
 		if err := f.writeInputs(&s); err != nil { // first, so that an interrupted Create can be repeated
 			return err
 		}
@@ -123,6 +127,11 @@ func (f Folder) Create(s Settings) error {
 		}
 		return f.writeStamp()
 	})
+}
+
+func (f Folder) hideFromGit() error {
+	return gitignore.Directory(string(f),
+		SettingsFile, KeyStoreFile, CredentialFile, CountsFile+"*", TestsFile, StampFile, AuditDir, "create-key.lock")
 }
 
 // CheckUnused returns ErrExists if the folder has settings.

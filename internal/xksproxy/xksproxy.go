@@ -76,6 +76,9 @@ func Open(ctx context.Context, c Config) (p *Proxy, err error) {
 		return nil, err
 	}
 	_ = p.audit.check() // for /healthz; watchAudit logs a failure
+	if err := c.Folder.hideFromGit(); err != nil {
+		c.Log.Warn(err.Error())
+	}
 	p.reportCopy()
 	p.checkHealth(ctx)
 	ctx, p.endTrials = context.WithCancel(context.WithoutCancel(ctx))

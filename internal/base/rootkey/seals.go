@@ -16,6 +16,7 @@ import (
 
 	"keyward/internal/base/crypto/stretch"
 	"keyward/internal/base/durable"
+	"keyward/internal/base/gitignore"
 	"keyward/internal/base/secret"
 	"keyward/internal/base/usertext"
 )
@@ -66,6 +67,7 @@ func (k keyFile) NewKey(_ Key, _ []byte, create bool) (key secret.Bytes, stored 
 	if err := durable.WriteFile(string(k), made); err != nil {
 		return secret.Bytes{}, nil, fmt.Errorf("making the key file: %w", err)
 	}
+	_ = gitignore.File(string(k)) // a read-only .gitignore must not prevent a recovery
 	return secret.New(made), nil, nil
 }
 

@@ -17,6 +17,7 @@ import (
 
 	"keyward/internal/base/durable"
 	"keyward/internal/base/fault"
+	"keyward/internal/base/gitignore"
 	"keyward/internal/base/servicedir"
 	"keyward/internal/base/terminal"
 	"keyward/internal/command/cli"
@@ -85,12 +86,18 @@ func (c *CreateKeyStore) build(ctx context.Context, env target.Env, config provi
 	if err != nil {
 		return err
 	}
-	err = servicedir.Change(c.To, func() error { return durable.Mkdir(c.To) })
+	const progressName = "progress.json"
+	err = servicedir.Change(c.To, func() error {
+		if err := durable.Mkdir(c.To); err != nil {
+			return err
+		}
+		return gitignore.Directory(c.To, progressName, provision.PasswordFile, provision.CAFile)
+	})
 	if err := errors.Join(err, durable.Adopt(c.To)); err != nil {
 		return fmt.Errorf("creating the --to directory: %w", err)
 	}
 
-	state := progressFile(filepath.Join(c.To, "progress.json"))
+	state := progressFile(filepath.Join(c.To, progressName))
 	config.Dir = c.To
 	config.Configure = where.SaveOwn
 	config.Settings = state

@@ -10,6 +10,7 @@ import (
 
 	"keyward/internal/base/durable"
 	"keyward/internal/base/filelock"
+	"keyward/internal/base/gitignore"
 )
 
 // Cache is the directory with a user's sessions. Each profile has a file that only the user can read, and a lock.
@@ -70,6 +71,7 @@ func (c Cache) write(profile string, s *Session) error {
 	if err != nil {
 		return err
 	}
+	_ = gitignore.Directory(string(c), "*.json", "*.lock") // a renewed token must be saved in any case
 	return errors.Join(durable.RemoveLeftovers(c.path(profile)), durable.WriteFile(c.path(profile), text))
 }
 
