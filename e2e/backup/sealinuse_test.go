@@ -30,7 +30,7 @@ func TestRemoveSealInUse(t *testing.T) {
 		restart()
 		interact(t, i, dir, remove+"4 --yes")
 		restart()
-		keywardtest.WantTexts(t, i.Shell(dir, remove+"5 2>&1", ""), "running with seal 5")
+		i.Shell(dir, "fails "+remove+"5; "+remove+"5 --yes", "")
 		restart()
 	}
 

@@ -36,6 +36,7 @@ func (w *writer) writeArchive(ctx context.Context, to io.Writer, seals *rootkey.
 	w.record.Gaps, w.record.Damaged = w.Gaps, len(w.Faults) > 0
 	w.record.Omitted = w.Omitted[:min(len(w.Omitted), maxOmissions)]
 	w.record.made = w.began
+	w.record.SealInData = new(w.sealInData(seals))
 	described, err := json.Marshal(w.record)
 	if err != nil {
 		return err

@@ -33,6 +33,8 @@ type record struct {
 	Tables  []string `json:"tables,omitempty"`
 	// OwnSeal is the seal for Request.PassphraseFile, or 0. The installation does not have this seal.
 	OwnSeal int `json:"ownSeal,omitempty"`
+	// SealInData reports whether the default key file was a seal. It is nil up to 0.11.0.
+	SealInData *bool `json:"sealInData,omitempty"`
 	// Settings is nil if the server ran a release up to 0.6.0.
 	Settings *Settings  `json:"settings,omitempty"`
 	Omitted  []Omission `json:"omitted,omitempty"`

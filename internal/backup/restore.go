@@ -249,6 +249,9 @@ func (t target) fill(ctx context.Context, from *archive, seal rootkey.Sealer) (m
 	if err := from.extractKeys(ctx, t.dir, t.nodes); err != nil {
 		return made, err
 	}
+	if err := t.checkSeal(from, seal); err != nil {
+		return made, err
+	}
 	if err := from.extractRest(ctx, t.Restoration, t.dir, t.nodes); err != nil {
 		return made, err
 	}

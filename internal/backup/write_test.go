@@ -214,6 +214,7 @@ func TestBackupPassphrase(t *testing.T) {
 	}
 
 	lost.PassphraseFile = r.PassphraseFile
+	lost.SealKey = filepath.Join(t.TempDir(), "new.key")
 	restored := must.Value(Restore(t.Context(), lost))(t)
 	if len(restored.DroppedSeals) != 1 || restored.Kept != 0 {
 		t.Errorf("the restore drops the seals %v, and keeps seal %d", restored.DroppedSeals, restored.Kept)

@@ -83,11 +83,15 @@ func CheckSealURI(uri string) error {
 
 // CheckSeal validates the configured seal without contacting a device, a KMS or the database. A
 // key file or passphrase must unlock the root key of an existing data directory.
-func (c Config) CheckSeal(ctx context.Context) error {
+func (c Config) CheckSeal(ctx context.Context, o Options) error {
+	isNew := c.Database == "" && Dir(c.Data).FileSize(RootKeyFile) == 0
 	if c.Seal != "" {
-		return CheckSealURI(c.Seal)
+		return cmp.Or(CheckSealURI(c.Seal), c.checkFirstSeal(o, rootkey.Unavailable(nil), isNew))
 	}
 	sealer, err := c.Sealer(ctx)
+	if err == nil {
+		err = c.checkFirstSeal(o, sealer, isNew)
+	}
 	if err != nil {
 		return err
 	}

@@ -156,6 +156,9 @@ func (d directory) openOrCreateRoot(ctx context.Context) (*rootkey.Ring, error) 
 		d.Log.Warn(err.Error())
 	}
 	sealer, err := d.sealer(ctx)
+	if err == nil {
+		err = d.checkFirstSeal(d.Options, sealer, !key && used == "")
+	}
 	switch {
 	case err != nil || key:
 	case used != "":

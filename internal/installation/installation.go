@@ -73,6 +73,8 @@ type Options struct {
 	Home arn.Scope
 	// FirstSeal, if set, seals a new root key in place of Config.SealConfig, which must include it.
 	FirstSeal SealConfig
+	// Mistake, if set, is an error in the settings that prevents the creation of an installation.
+	Mistake error
 	// Events configures the writing of events.
 	Events events.RecorderOptions
 	// RequireProofs refuses a root key that demands no proofs of records.
@@ -87,7 +89,7 @@ type Options struct {
 
 	// OwnDatabase is the URL of a PostgreSQL database that belongs to the data directory. The first start stores it there.
 	OwnDatabase string
-	// Temporary omits the reserve for a full disk, which a killed process would leave behind.
+	// Temporary accepts any seal, and omits the reserve for a full disk, which a killed process would leave behind.
 	Temporary bool
 	// AcceptLoss names lost changes of an SQLite database, in the form of sqlite.Loss.String. Open continues without them.
 	AcceptLoss string

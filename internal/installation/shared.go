@@ -131,6 +131,9 @@ func (s shared) openOrCreateRoot(ctx context.Context, db *sqlstore.DB) (*rootkey
 	if err != nil {
 		return nil, err
 	}
+	if err := s.checkFirstSeal(s.Options, sealer, isNew); err != nil {
+		return nil, err
+	}
 	if isNew {
 		s.warnIfWeak(sealer)
 		sealed, err = rootkey.Generate(sealer)

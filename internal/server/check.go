@@ -25,7 +25,8 @@ func (c Config) Check(ctx context.Context) error {
 	if exists, _ := installation.Exists(sqlite); exists && c.Database != "" {
 		return fmt.Errorf("%w: %s", installation.ErrHasSQLite, sqlite)
 	}
-	return installation.Config{Data: c.Data, SealConfig: c.SealConfig}.CheckSeal(ctx)
+	data := installation.Config{Data: c.Data, SealConfig: c.SealConfig, Log: c.Log}
+	return data.CheckSeal(ctx, installation.Options{Mistake: c.Mistake, Temporary: c.Temporary})
 }
 
 // Check is like Config.Check, for a node.
@@ -36,5 +37,6 @@ func (c NodeConfig) Check(ctx context.Context) error {
 	if err := c.checkTestFeatures(ctx); err != nil {
 		return err
 	}
-	return installation.Config{Database: c.Database, SealConfig: c.SealConfig}.CheckSeal(ctx)
+	data := installation.Config{Database: c.Database, SealConfig: c.SealConfig, Log: c.Log}
+	return data.CheckSeal(ctx, installation.Options{Mistake: c.Mistake})
 }

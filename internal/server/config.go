@@ -85,8 +85,9 @@ type Common struct {
 	// ConsoleHost is a further host name, or a URL with it, under which the console and the metrics are served over plain HTTP.
 	ConsoleHost string
 	installation.SealConfig
-	// FirstSeal is that of installation.Options.
+	// FirstSeal and Mistake are those of installation.Options.
 	FirstSeal installation.SealConfig
+	Mistake   error
 	// Settings are the flags that backups save (backup.Settings.Flags).
 	Settings map[string][]string
 	// Log receives the installation's log.

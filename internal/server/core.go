@@ -158,6 +158,7 @@ func (i *core) openData(ctx context.Context, c installation.Config, o installati
 	c.SealConfig, c.Log, c.Progress = i.common.SealConfig, i.common.Log, i.common.Progress
 	o.Mode, o.RequireProofs = installation.Start, i.common.RequireProofs
 	o.FirstSeal = i.common.FirstSeal
+	o.Mistake = i.common.Mistake
 	o.Home = arn.Scope{Account: i.common.Account, Region: i.common.Region}
 	o.Events = events.RecorderOptions{Relaxed: i.common.RelaxedAudit, Written: i.observeWrite}
 	if i.data, err = installation.Open(ctx, c, o); err != nil {

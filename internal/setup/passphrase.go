@@ -2,6 +2,7 @@ package setup
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -60,11 +61,17 @@ func (h *host) planPassphrase(ctx context.Context) (err error) {
 		if !p.stored.Empty() && !samePassphrase(p.text, p.stored) {
 			h.warn("This backup's passphrase replaces the different one in %s for all future backups.", p.file)
 		}
+		if usertext.IsPlaceholder(p.text.Expose()) {
+			h.warn("The backup's passphrase is an unfilled placeholder. Afterwards, run keyward setup --change-passphrase.")
+		}
 		return h.checkRepeatedRestore(ctx)
 	}
 
 	onPaperOnly := p.file == "" && slices.ContainsFunc(h.seal.listed, rootkey.Seal.IsRecoveryPassphrase)
 	p.isNew = h.ChangePassphrase || p.stored.Empty() && !onPaperOnly
+	if err := h.checkStoredPassphrase(); err != nil {
+		return err
+	}
 
 	if h.PassphraseFile != "" {
 		if err := h.readPassphraseFile(); err != nil {
@@ -76,6 +83,19 @@ func (h *host) planPassphrase(ctx context.Context) (err error) {
 		return &Error{
 			errors.New("setup has no terminal on which to show a new recovery passphrase"),
 			"add --passphrase-file FILE; to create one: (umask 077; openssl rand -hex 16 >FILE)",
+		}
+	}
+	return nil
+}
+
+// checkStoredPassphrase keeps a placeholder that configuration management has written from becoming a seal.
+func (h *host) checkStoredPassphrase() error {
+	p := h.passphrase
+	sealer, _ := rootkey.Passphrase(p.stored) // addPassphrase reports an invalid one
+	if err := rootkey.CheckFilled(sealer); err != nil && !p.isNew {
+		return &Error{
+			fmt.Errorf("%s: %w", p.file, err),
+			"correct that file; if it already opens backups, run instead: keyward setup --change-passphrase",
 		}
 	}
 	return nil
@@ -116,8 +136,8 @@ func (h *host) checkPassphrase(text secret.Bytes) error {
 
 	switch {
 	case p.isNew:
-		_, err := rootkey.Passphrase(secret.New(usertext.Secret(text.Expose())))
-		return err
+		sealer, err := rootkey.Passphrase(secret.New(usertext.Secret(text.Expose())))
+		return cmp.Or(err, rootkey.CheckFilled(sealer))
 	case p.stored.Empty():
 		sealer, err := rootkey.Passphrase(text)
 		if err != nil {

@@ -19,6 +19,7 @@ import (
 	"keyward/internal/base/secret"
 	"keyward/internal/base/settings"
 	"keyward/internal/installation"
+	"keyward/internal/installation/newseal"
 	"keyward/internal/systemd"
 )
 
@@ -80,7 +81,7 @@ func (h *host) planSeal(ctx context.Context) error {
 	}
 
 	if !h.keepsRootKey() {
-		return nil
+		return newseal.CheckKeyFile(h.seal.target.SealKey, string(h.data))
 	}
 	return h.examineSeals(ctx, keyFileOnly)
 }

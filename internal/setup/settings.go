@@ -93,6 +93,11 @@ func (h *host) mergeRequested() error {
 		current, known := h.effective()[name]
 
 		switch {
+		case !h.existing && (current.Is(settings.Seal) || name == "database") && wanted.Value(name) == "":
+			return &Error{
+				fmt.Errorf("%s (%s) is empty", name, requested.Location(key)),
+				"specify a value, or remove the setting",
+			}
 		case current.Is(settings.Seal):
 		case known && slices.Equal(wanted.Values(name), h.effective().Values(name)):
 		case name == "data":

@@ -3,6 +3,8 @@ package rootkey
 import (
 	"bytes"
 	"errors"
+
+	"keyward/internal/base/usertext"
 )
 
 // ErrWeakPassphrase is the warning of CheckStrength.
@@ -14,10 +16,13 @@ const minTrigrams = 18
 
 // CheckStrength returns ErrWeakPassphrase if the sealer is a passphrase of fewer than 20 characters,
 // not counting repetitions and runs such as "1234". It has no dictionary, so a nil result does not
-// show that a passphrase is strong.
+// show that a passphrase is strong. It returns ErrPlaceholder for a placeholder of any length.
 func CheckStrength(sealer Sealer) error {
 	switch s := sealer.(type) {
 	case passphrase:
+		if usertext.IsPlaceholder(s.text.Expose()) {
+			return errPlaceholderPassphrase
+		}
 		return s.checkStrength()
 	case besides:
 		return CheckStrength(s.Sealer)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"syscall"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"keyward/internal/command/cli"
 	"keyward/internal/command/target"
 	"keyward/internal/installation"
+	"keyward/internal/installation/newseal"
 	"keyward/internal/server"
 	"keyward/internal/storage/postgres"
 )
@@ -57,7 +59,8 @@ func (c *chartInit) Run(ctx context.Context, env target.Env) error {
 	if err := c.requireNoBackups(ctx, env); err != nil {
 		return err
 	}
-	created, err := installation.Open(ctx, config, installation.Options{Mode: installation.Start})
+	mistake := newseal.CheckVariables(os.Environ(), newseal.Flags(config.SealConfig))
+	created, err := installation.Open(ctx, config, installation.Options{Mode: installation.Start, Mistake: mistake})
 	if err != nil {
 		return err
 	}

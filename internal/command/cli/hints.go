@@ -11,9 +11,11 @@ import (
 	"syscall"
 
 	"keyward/internal/backup"
+	"keyward/internal/base/rootkey"
 	"keyward/internal/base/terminal"
 	"keyward/internal/installation"
 	"keyward/internal/installation/kmsseal"
+	"keyward/internal/installation/newseal"
 	"keyward/internal/installation/tpmseal"
 	"keyward/internal/pkcs11/device"
 	"keyward/internal/storage/sqlstore"
@@ -41,7 +43,12 @@ func AddHint(err error, hint string) error {
 // HintFor returns the hint for an error, or "". Errors without a hint of their own have one if any command can run into their
 // cause.
 func HintFor(err error, args []string) string {
+	if mistake, ok := errors.AsType[*newseal.Mistake](err); ok {
+		return mistake.Hint
+	}
 	switch {
+	case errors.Is(err, rootkey.ErrPlaceholder):
+		return "check the template or script that supplies the secret; to generate one: openssl rand -hex 32"
 	case errors.Is(err, backup.ErrOwnSeal):
 		return "rerun the command with --passphrase-file FILE, " +
 			"or specify a seal outside the installation with --seal-key FILE or --seal URI"

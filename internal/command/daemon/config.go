@@ -93,9 +93,9 @@ func applySetting(flags []*kong.Flag, name string, node *yaml.Node, effective se
 }
 
 // checkEmpty applies the command line's rule for empty values to a setting. An empty seal or
-// database setting only causes a warning, because another source often specifies these secrets.
+// database setting is left to Configuration.Mistake, because an existing installation must start.
 func checkEmpty(flag *kong.Flag, texts []string) error {
-	if flag.Name == "database" || declareFlag(flag).Is(settings.Seal) {
+	if isFoundation(declareFlag(flag)) {
 		return nil
 	}
 

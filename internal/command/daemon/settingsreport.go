@@ -78,6 +78,9 @@ func (c *Configuration) Report(env cli.Env, invalid error) error {
 		}
 	}
 
+	if mistake := c.Mistake(); mistake != nil && invalid == nil { // the validation has logged it
+		c.Warnf("%v", mistake)
+	}
 	env.Record(cli.Object{"valid": invalid == nil, "settings": rows, "warnings": c.warnings})
 	if err := cmp.Or(table.Flush(), invalid); err != nil {
 		return err

@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -13,6 +12,7 @@ import (
 
 	"keyward/internal/base/rootkey"
 	"keyward/internal/base/settings"
+	"keyward/internal/base/usertext"
 	"keyward/internal/command/cli"
 )
 
@@ -66,24 +66,20 @@ func samePath(a, b string) bool {
 	return errA == nil && errB == nil && first == second || cli.SameFile(a, b)
 }
 
-// unfilledTemplate matches the placeholders of shells, Kubernetes, Helm, Jinja, ERB and examples.
-var unfilledTemplate = regexp.MustCompile(
-	`\$[{(]|\$[A-Z_]{3,}\b|\{\{|<%|<[\w -]+>|%[A-Z_]{4,}%|@[A-Z_]{3,}@|__[A-Z_]+__|(?i:\b(change|replace)[-_]?me\b)`)
-
 // checkValue warns about a value that the operator probably did not intend.
 func (c *Configuration) checkValue(s settings.Setting, placeholder string) {
 	switch {
-	case s.Source == settings.FromDefault:
+	case s.Source == settings.FromDefault, len(s.Values) == 0 && isFoundation(s.Flag):
 	case len(s.Values) == 0:
 		c.Warnf("%s (%s) is empty", s.Name, s.Origin())
-	case slices.ContainsFunc(s.Values, unfilledTemplate.MatchString), slices.Contains(s.Values, placeholder):
+	case slices.ContainsFunc(s.Values, usertext.HasPlaceholder), slices.Contains(s.Values, placeholder):
 		c.Warnf("%s (%s) looks like an unfilled template: keyward uses the value literally", s.Name, s.Origin())
 	}
 }
 
 // checkVariable warns about an empty variable, and about a guessed one such as KEYWARD_LISTEN.
 func (c *Configuration) checkVariable(s settings.Setting) {
-	if s.Source != settings.FromDefault {
+	if s.Source != settings.FromDefault || isFoundation(s.Flag) {
 		return
 	}
 	if s.Variable != "" {
@@ -125,13 +121,10 @@ func (c *Configuration) checkSeals(env cli.Env) {
 	all := slices.Concat(typed, inFile)
 	switch {
 	case passphrase == "":
-		c.checkEmptyVariable(variable)
 	case slices.Contains(all, "seal-passphrase-file"), slices.Equal(all, []string{"seal"}):
 		c.Warnf("%s is ignored: %s takes precedence", variable, all[0])
 	case slices.Equal(all, []string{"seal-key"}):
 		c.Warnf("both %s and seal-key specify a seal: a new installation uses only the passphrase", variable)
-	case unfilledTemplate.MatchString(passphrase):
-		c.Warnf("%s looks like an unfilled template: keyward uses the value literally", variable)
 	}
 }
 

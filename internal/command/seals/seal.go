@@ -46,7 +46,7 @@ type sealList struct {
 
 type sealRemove struct {
 	Seal int  `arg:"" help:"The seal's number in \"admin seal list\"."`
-	Yes  bool `help:"Do not ask for confirmation if keyward is running with this seal."`
+	Yes  bool `help:"Remove the seal without a confirmation, even if keyward is running with it."`
 	target.RootKeyFlags
 }
 
@@ -72,6 +72,9 @@ func (c *sealAdd) Validate() error {
 // Run adds the seal and prints its number.
 func (c *sealAdd) Run(ctx context.Context, env target.Env) error {
 	sealer, err := c.sealer(ctx, env)
+	if err == nil {
+		err = rootkey.CheckFilled(sealer)
+	}
 	if err != nil {
 		return fmt.Errorf("adding a seal: %w", err)
 	}
@@ -212,7 +215,7 @@ func (c *sealRemove) Run(ctx context.Context, env target.Env) error {
 	return err
 }
 
-// confirmIfInUse warns about the seal of a running server. Scripts are not asked.
+// confirmIfInUse requires a confirmation for the seal of a running server.
 func (c *sealRemove) confirmIfInUse(ctx context.Context, env target.Env, seals *rootkey.Seals) error {
 	selected, err := c.Selected(env)
 	if err != nil {
@@ -220,22 +223,22 @@ func (c *sealRemove) confirmIfInUse(ctx context.Context, env target.Env, seals *
 	}
 
 	inUse, err := selected.SealInUse(ctx, seals, c.Seal)
-	if err != nil { // an unresponsive server must not keep a stolen seal in force
-		env.ReportWarnings([]error{fmt.Errorf("checking whether keyward is using seal %d: %w", c.Seal, err)})
-	}
-	if !inUse {
+	switch {
+	case err != nil:
+		env.ReportWarnings([]error{fmt.Errorf("cannot tell whether keyward is using seal %d: %w", c.Seal, err)})
+	case inUse:
+		_, _ = fmt.Fprintf(env.Stderr, "warning: keyward is running with seal %d; after its removal, "+
+			"startup and root key rotation fail until you restart keyward with another seal\n", c.Seal)
+	default:
 		return nil
 	}
 
-	_, _ = fmt.Fprintf(env.Stderr, "warning: keyward is running with seal %d; after its removal, "+
-		"startup and root key rotation fail until you restart keyward with another seal\n", c.Seal)
-	unattended := c.Yes || prompt.New(env.Stdin, env.Stderr) == nil
-	if unattended || env.Confirms(ctx, "Remove it anyway?") {
+	if c.Yes || prompt.New(env.Stdin, env.Stderr) != nil && env.Confirms(ctx, "Remove it anyway?") {
 		return nil
 	}
 	return cli.Hinted(
 		errors.New("the removal was not confirmed; nothing was changed"),
-		"restart keyward with another seal, and repeat the command",
+		"restart keyward with another seal, and repeat the command; to remove the seal now, add --yes",
 	)
 }
 

@@ -79,6 +79,7 @@ func (c *endpointFlags) common(log *slog.Logger, progress *cli.Progress, setting
 		TrailDays:        int(c.TrailDays),
 		SealConfig:       c.SealConfig(),
 		FirstSeal:        settings.CommandLineSeal(),
+		Mistake:          settings.Mistake(),
 		Settings:         settings.ForBackups(),
 		RequireProofs:    c.RequireProofs,
 		Quotas:           c.Quota,
