@@ -259,7 +259,7 @@ func TestDeviceAsOnlySeal(t *testing.T) {
 	if out := shell(`keyward admin seal add --seal "$HSM" --new-seal-key second.key` + "\n" + list + "\n" + doctor); strings.Contains(out, warning) {
 		t.Errorf("a warning in spite of a key file:\n%s", out)
 	}
-	if out := shell("keyward admin seal remove 1 --seal-key second.key"); !strings.Contains(out, "delete them, or delete the seal's key in the device") {
+	if out := shell("keyward admin seal remove 1 --seal-key second.key --yes"); !strings.Contains(out, "delete them, or delete the seal's key in the device") {
 		t.Errorf("the advice does not fit a device:\n%s", out)
 	}
 }

@@ -116,7 +116,8 @@ func (d *destination) recorded() (path string) {
 func (d *destination) restore(from string) *keywardtest.Installation {
 	d.t.Helper()
 	data := filepath.Join(d.t.TempDir(), "data")
-	d.t.Log(d.sh("keyward admin restore " + from + " --data " + data + d.flags() + " 2>&1"))
+	seal := " --seal-key " + filepath.Join(data, "seal.key") // nodes have no default one
+	d.t.Log(d.sh("keyward admin restore " + from + " --data " + data + seal + d.flags() + " 2>&1"))
 	return keywardtest.Start(d.t, keywardtest.Options{Data: data})
 }
 

@@ -363,7 +363,7 @@ grep -q '^created new.key' made
 keyward admin seal add --new-seal-key new.key
 fails keyward admin seal remove 1 2> refused
 grep -q '^hint: specify a seal other than the one you are removing, with --seal-key FILE' refused
-keyward admin seal remove 1 --seal-key new.key 2> copies
+keyward admin seal remove 1 --seal-key new.key --yes 2> copies
 grep -q '^earlier copies of root.key and backups can still be unlocked' copies
 fails keyward up --data "$KEYWARD_DATA" --listen 127.0.0.1:0 2> running
 grep -q '^hint: stop the other process' running

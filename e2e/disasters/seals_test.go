@@ -107,7 +107,7 @@ func (r *run) sealWithOwnHsms() {
 	if !try(seal(fmt.Sprintf("add --new-seal '%s'", uri))) {
 		return
 	}
-	if !try(fmt.Sprintf(`keyward admin seal remove %s --database "$DATABASE" --seal '%s'`, r.sealsOfKind("key")[0], uri)) {
+	if !try(fmt.Sprintf(`keyward admin seal remove %s --yes --database "$DATABASE" --seal '%s'`, r.sealsOfKind("key")[0], uri)) {
 		r.Shell(seal("remove " + r.sealsOfKind("device")[0]))
 		return
 	}

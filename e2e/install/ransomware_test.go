@@ -79,7 +79,7 @@ await_saved
 const forgeBackup = `
 systemctl stop keyward-continuous-backup keyward
 flags='--data copy --s3-config s3.env --passphrase-file paper'
-keyward admin restore s3://backups/keyward $flags
+keyward admin restore s3://backups/keyward $flags --seal-key copy/seal.key
 keyward admin mark-as-test --data copy --yes
 keyward up --dev --data copy --listen 127.0.0.1:4770 >copy.log 2>&1 &
 keyward admin ready --data copy --hsms --wait 3m

@@ -57,7 +57,7 @@ func (s *site) status(command string) string {
 // startRestored restores a backup into a new directory, and starts it.
 func (s *site) startRestored(file string) *site {
 	data := filepath.Join(s.t.TempDir(), "data")
-	s.prints(restore + file + ` --data ` + data)
+	s.prints(restore + file + ` --data ` + data + ` --seal-key ` + data + `/seal.key`)
 	return newSite(s.t, keywardtest.Start(s.t, keywardtest.Options{Data: data}), "")
 }
 
@@ -162,7 +162,7 @@ func (s *site) requireUsableBackup(name string) {
 	if status := s.status(backUp + file); status != "0" && status != "75" {
 		s.t.Fatalf("the backup exited with status %s", status)
 	}
-	if status := s.status(restore + file + ` --data ` + name); status != "0" {
+	if status := s.status(restore + file + ` --data ` + name + ` --seal-key ` + name + `/seal.key`); status != "0" {
 		s.t.Errorf("the restore exited with status %s", status)
 	}
 

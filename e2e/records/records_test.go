@@ -153,7 +153,7 @@ func TestEditedRows(t *testing.T) {
 		s.prints(`keyward admin rotate-root-key; keyward clock advance 8d
 			keyward admin backup FLAGS --to bad.kwb --passphrase-file paper || echo status $?
 			fails keyward admin restore --check bad.kwb --passphrase-file paper
-			keyward admin restore bad.kwb --data restored --passphrase-file paper
+			keyward admin restore bad.kwb --data restored --seal-key restored/seal.key --passphrase-file paper
 			fails keyward admin records check --data restored`, "status 75", *opened+": its record failed the integrity check", "kms_grant", "3 record(s) failed the integrity check")
 		refused("changes and a rotation")
 		s.Await("the due deletion", func() bool { return len(must.Get(s.KMS().ListKeys(ctx, &kms.ListKeysInput{})).Keys) == 3 })

@@ -80,7 +80,7 @@ func restoreFrom(t *testing.T, dir, source string) (data string) {
 	args := []string{"admin", "restore", source, "--data", data, "--passphrase-file", passphrase}
 
 	run(t, keywardtest.Binary(t), append(args, "--check")...)
-	run(t, keywardtest.Binary(t), args...)
+	run(t, keywardtest.Binary(t), append(args, "--seal-key", filepath.Join(data, "seal.key"))...)
 	return data
 }
 

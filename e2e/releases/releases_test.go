@@ -108,7 +108,8 @@ func checkIntegrity(t *testing.T, i *keywardtest.Installation, dir string) {
 	t.Helper()
 	i.CheckRecords()
 	backUp(t, i, dir)
-	i.Shell(dir, `keyward admin restore new.kwb --data moved --passphrase-file new-passphrase; keyward admin records check --data moved`, "")
+	i.Shell(dir, `keyward admin restore new.kwb --data moved --seal-key moved/seal.key --passphrase-file new-passphrase
+		keyward admin records check --data moved`, "")
 }
 
 // TestRequireProofs puts back a dump of 0.5.0.
@@ -222,7 +223,7 @@ func open(t *testing.T, dir string, flags ...string) (*keywardtest.Installation,
 		}
 		restore = append(restore, "--passphrase-file", filepath.Join(dir, "passphrase"))
 		run(t, i.Binary, append(restore, "--check")...)
-		run(t, i.Binary, restore...)
+		run(t, i.Binary, append(restore, "--seal-key", filepath.Join(data, "seal.key"))...)
 		if trail := filepath.Join(dir, "trail"); exists(trail) { // a backup does not contain these files
 			run(t, "cp", "-a", trail, data)
 		}

@@ -57,7 +57,7 @@ keyward admin seal add --new-seal-passphrase-file paper
 keyward admin backup --to old.kwb
 keyward admin backup --to backups
 `+page("new-seal")+`
-keyward admin seal remove 1 --seal-key new.key
+keyward admin seal remove 1 --seal-key new.key --yes
 fails keyward admin rotate-root-key 2>refused
 grep -q 'not changed: the seal with which this process started was removed' refused`, "")
 	i.Stop()
@@ -80,7 +80,7 @@ for job in $jobs; do wait $job; done`, "")
 	out = i.Shell(dir, `keyward admin backup --to backups --keep 1 --seal-key third.key >new
 [ "$(ls backups | wc -l)" = 1 ]
 for file in old.kwb during.kwb "$(cat new)"; do keyward admin restore --check "$file" --passphrase-file paper >/dev/null; done
-keyward admin restore "$(cat new)" --data restored --passphrase-file paper >/dev/null
+keyward admin restore "$(cat new)" --data restored --seal-key restored.key --passphrase-file paper >/dev/null
 keyward admin trail deliver >/dev/null; keyward admin trail verify --seal-key new.key >/dev/null
 aws cloudtrail lookup-events --lookup-attributes AttributeKey=EventSource,AttributeValue=keyward.internal --query 'Events[].EventName' --output text`, "")
 	for event, want := range map[string]int{"AddSeal": 3, "RemoveSeal": 1, "RotateRootKey": 4} {

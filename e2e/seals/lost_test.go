@@ -60,7 +60,7 @@ func TestClearedTPM(t *testing.T) {
 		t.Errorf("the rotation reports success: %s", out)
 	}
 	s.obey("added seal 2 (TPM", "can unlock the root key again at the next startup", "status 0")
-	s.says("keyward admin seal remove 1 --seal "+m.Seal, "seal 2 cannot unlock the last backup", "status 0")
+	s.says("keyward admin seal remove 1 --yes --seal "+m.Seal, "seal 2 cannot unlock the last backup", "status 0")
 	s.says(backup+"; keyward doctor", "✓ installation", "status 0")
 	s.Await("the events", func() bool {
 		out := s.says("aws cloudtrail lookup-events --query 'Events[].EventName' --output text")
@@ -92,7 +92,7 @@ func TestBackupAfterAChangeOfSeals(t *testing.T) {
 	if strings.Contains(strings.Replace(out, skipped, "", 1), "installation") {
 		t.Errorf("another account sees %s", out)
 	}
-	s.says("keyward admin seal add --seal-key new --new-seal-key fourth && keyward admin seal remove 2 --seal-key fourth && keyward doctor", "do not add it again", "status 3")
+	s.says("keyward admin seal add --seal-key new --new-seal-key fourth && keyward admin seal remove 2 --seal-key fourth --yes && keyward doctor", "do not add it again", "status 3")
 }
 
 // TestLostRootKeyOfARunningServer has no backup, and loses the seal together with root.key.

@@ -58,7 +58,7 @@ umask 077; echo my-secret-pin >pin; echo wrong-pin >pin.wrong
 keyward device check "$HSM" --create-key
 keyward device check "$HSM.wrong" || echo status $?
 keyward admin seal add --new-seal "$HSM"
-keyward admin seal remove 1 --seal "$HSM"`, "")
+keyward admin seal remove 1 --seal "$HSM" --yes`, "")
 	if !strings.Contains(out, want) || !strings.Contains(out, "status 77") {
 		t.Errorf("want %q, and status 77 for a wrong PIN:\n%s", want, out)
 	}

@@ -43,7 +43,7 @@ keyward device check --create-key "$OWN"`, "")
 	i.Shell(dir, prefix+`mkdir bare; cp "$KEYWARD_DATA"/{root,seal}.key bare
 keyward admin seal add --data bare --new-seal "$OWN"
 mv bare/root.key "$KEYWARD_DATA"`, "")
-	refuses(`keyward admin seal remove 1 --seal "$OWN"`, own)
+	refuses(`keyward admin seal remove 1 --seal "$OWN" --yes`, own)
 	refuses(`keyward admin backup --to file --seal "$OWN"`, backup)
 	refuses(`keyward admin backup --to file`, backup)
 	i.Shell(dir, prefix+`keyward admin backup --to file --seal "$OWN" --passphrase-file paper`, "")
@@ -59,7 +59,7 @@ keyward admin seal remove 2`, "")
 	other.Shell(dir, prefix+`export P11_KIT_SERVER_ADDRESS='`+server+`'
 OTHER='`+uri(installation.P11KitModule())+`'
 keyward admin seal add --new-seal "$OTHER"
-keyward admin seal remove 1 --seal "$OTHER"
+keyward admin seal remove 1 --seal "$OTHER" --yes
 keyward admin backup --to other --seal "$OTHER"`, "")
 }
 

@@ -135,7 +135,7 @@ func (s *busySite) backUp(flags string) (file string) {
 func (s *busySite) restoreToHost(file, flags string) *busySite {
 	s.t.Helper()
 	data := filepath.Join(s.t.TempDir(), "data")
-	s.sh(fmt.Sprintf("keyward admin restore %s --passphrase-file paper --data %s %s", file, data, flags))
+	s.sh(fmt.Sprintf("keyward admin restore %s --passphrase-file paper --data %s --seal-key %[2]s/seal.key %s", file, data, flags))
 
 	restored := *s
 	restored.Installation = keywardtest.Start(s.t, keywardtest.Options{Data: data, Args: []string{"--dev"}})

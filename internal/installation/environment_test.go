@@ -26,8 +26,9 @@ func TestEnvironmentFile(t *testing.T) {
 	forAWS := slices.DeleteFunc(slices.Clone(all), func(v string) bool { return strings.HasPrefix(v, ServerVariable) })
 	for script, want := range map[string][]string{
 		`. "$0" && env`: all,
-		`env $(sed -n 's/^export //p' "$0" | xargs) env`:       forAWS,
-		`export $(sed -n 's/^export //p' "$0" | xargs) && env`: forAWS,
+		`AWS_ENDPOINT_URL_KMS=other; . "$0" && echo "kms=$AWS_ENDPOINT_URL_KMS"`: {"kms="},
+		`env $(sed -n 's/^export //p' "$0" | xargs) env`:                         forAWS,
+		`export $(sed -n 's/^export //p' "$0" | xargs) && env`:                   forAWS,
 	} {
 		printed, err := exec.Command("sh", "-c", script, file).CombinedOutput()
 		if err != nil {
