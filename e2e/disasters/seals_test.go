@@ -29,7 +29,7 @@ func (r *run) changeSeal() {
 	old := r.sealsOfKind("key")[0]
 	r.Shell(seal(`add --new-seal-key "$SEAL_KEY.new"`) + `; mv "$SEAL_KEY.new" "$SEAL_KEY"`)
 	r.rebootEach()
-	r.Shell(seal("remove " + old))
+	r.Shell(seal("remove --yes " + old))
 	r.awaitRed()
 	r.save()
 }
@@ -53,7 +53,7 @@ func (r *run) withTPM() (n *sitetest.Node, tpm *tpmtest.TPM, undo func()) {
 		n.Installation = withKeyFile
 		r.on(n)
 		for _, id := range r.sealsOfKind("TPM") {
-			r.Shell(seal("remove " + id))
+			r.Shell(seal("remove --yes " + id))
 		}
 	}
 }

@@ -47,8 +47,6 @@ func HintFor(err error, args []string) string {
 		return mistake.Hint
 	}
 	switch {
-	case errors.Is(err, rootkey.ErrPlaceholder):
-		return "check the template or script that supplies the secret; to generate one: openssl rand -hex 32"
 	case errors.Is(err, backup.ErrOwnSeal):
 		return "rerun the command with --passphrase-file FILE, " +
 			"or specify a seal outside the installation with --seal-key FILE or --seal URI"
@@ -68,6 +66,9 @@ func HintFor(err error, args []string) string {
 	}
 	if h, ok := errors.AsType[hinted](err); ok {
 		return h.hint
+	}
+	if errors.Is(err, rootkey.ErrPlaceholder) {
+		return "check the template or script that supplies the secret; to generate one: openssl rand -hex 32"
 	}
 	if sqlstore.LacksColumn(err) {
 		return "the database is still that of an earlier version: start a server of this version first, " +
