@@ -95,7 +95,7 @@ func applySetting(flags []*kong.Flag, name string, node *yaml.Node, effective se
 // checkEmpty applies the command line's rule for empty values to a setting. An empty seal or
 // database setting is left to Configuration.Mistake, because an existing installation must start.
 func checkEmpty(flag *kong.Flag, texts []string) error {
-	if isFoundation(declareFlag(flag)) {
+	if guardsCreation(declareFlag(flag)) {
 		return nil
 	}
 

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"slices"
+	"strings"
 
 	"keyward/internal/base/settings"
 	"keyward/internal/installation/newseal"
@@ -15,8 +17,8 @@ var misnamedDatabase = []string{
 	"KEYWARD_DB", "KEYWARD_DB_URL",
 }
 
-// isFoundation reports whether a mistake in a setting prevents the creation of an installation.
-func isFoundation(f settings.Flag) bool { return f.Name == "database" || f.Is(settings.Seal) }
+// guardsCreation reports whether a mistake in a setting prevents the creation of an installation.
+func guardsCreation(f settings.Flag) bool { return f.Name == "database" || f.Is(settings.Seal) }
 
 // Mistake returns why these settings must not create an installation, or nil.
 func (c *Configuration) Mistake() error {
@@ -38,7 +40,7 @@ func (c *Configuration) emptySetting() error {
 	for _, s := range c.Effective.Sorted() {
 		isEmpty := s.Source != settings.FromDefault && c.Effective.Value(s.Name) == ""
 		isReplaced := s.Is(settings.Seal) && sealIsTyped
-		if isFoundation(s.Flag) && isEmpty && !isReplaced {
+		if guardsCreation(s.Flag) && isEmpty && !isReplaced {
 			return &newseal.Mistake{
 				Cause: fmt.Sprintf("%s (%s) is empty", s.Name, s.Origin()),
 				Hint:  "specify a value, or remove the setting",
@@ -54,14 +56,14 @@ func (c *Configuration) databaseVariable() error {
 		return nil
 	}
 
-	if _, isSet := os.LookupEnv(database.Variable); isSet {
-		return &newseal.Mistake{
-			Cause: database.Variable + " is empty",
-			Hint:  "set it to the database's URL; to use SQLite instead: unset " + database.Variable,
-		}
-	}
-	for _, name := range misnamedDatabase {
-		if _, isSet := os.LookupEnv(name); isSet {
+	for _, variable := range os.Environ() {
+		switch name, _, _ := strings.Cut(variable, "="); {
+		case name == database.Variable:
+			return &newseal.Mistake{
+				Cause: name + " is empty",
+				Hint:  "set it to the database's URL; to use SQLite instead: unset " + name,
+			}
+		case slices.Contains(misnamedDatabase, name):
 			return &newseal.Mistake{
 				Cause: name + " is set, but keyward does not read that variable",
 				Hint:  "rename it to " + database.Variable + "; to use SQLite instead: unset " + name,

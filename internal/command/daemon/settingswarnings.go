@@ -69,7 +69,7 @@ func samePath(a, b string) bool {
 // checkValue warns about a value that the operator probably did not intend.
 func (c *Configuration) checkValue(s settings.Setting, placeholder string) {
 	switch {
-	case s.Source == settings.FromDefault, len(s.Values) == 0 && isFoundation(s.Flag):
+	case s.Source == settings.FromDefault, len(s.Values) == 0 && guardsCreation(s.Flag):
 	case len(s.Values) == 0:
 		c.Warnf("%s (%s) is empty", s.Name, s.Origin())
 	case slices.ContainsFunc(s.Values, usertext.HasPlaceholder), slices.Contains(s.Values, placeholder):
@@ -79,7 +79,7 @@ func (c *Configuration) checkValue(s settings.Setting, placeholder string) {
 
 // checkVariable warns about an empty variable, and about a guessed one such as KEYWARD_LISTEN.
 func (c *Configuration) checkVariable(s settings.Setting) {
-	if s.Source != settings.FromDefault || isFoundation(s.Flag) {
+	if s.Source != settings.FromDefault || guardsCreation(s.Flag) {
 		return
 	}
 	if s.Variable != "" {

@@ -16,6 +16,7 @@ var noUserText = []string{
 	"base/runas/", "base/servicedir/", "command/target/servicefiles.go", "setup/", "services/cloudtrail/conflict.go", "services/cloudtrail/limits.go",
 	"systemd/check.go", "systemd/upgrade.go",
 	"systemd/unit.go", // environment files must be read exactly as systemd reads them
+	"base/gitignore/", // must be read exactly as Git reads them
 }
 
 // TestReadersUseUsertext finds source files that read a file, a password or PEM without package usertext. Flags need no such test:
