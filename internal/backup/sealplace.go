@@ -65,8 +65,9 @@ func (t target) checkDefaultSeal(from *archive) error {
 	}
 
 	return &newseal.Mistake{
-		Cause: "no seal is specified, and the original installation is not known to have kept its seal beside the data",
-		Hint: "add --seal-key FILE with a path outside the data directory (the file is created if it is missing), " +
+		Cause: "no seal is specified, and the backup does not show that the original installation " +
+			"kept its seal beside the data",
+		Hint: "add --seal-key FILE with a path outside the data directory (a missing file is created), " +
 			"--seal-passphrase-file FILE or --seal URI; to keep the seal beside the data, add " +
 			terminal.Command("--seal-key", keyFile),
 	}

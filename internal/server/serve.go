@@ -102,6 +102,9 @@ func (c *NodeConfig) validate() error {
 	if err := c.Common.validate(); err != nil {
 		return err
 	}
+	if c.Database == "" { // the driver would choose a default server
+		return errors.New("the database setting is empty: set KEYWARD_DATABASE or --database to the database's URL")
+	}
 	if err := postgres.CheckURL(c.Database); err != nil {
 		return err
 	}

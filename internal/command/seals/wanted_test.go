@@ -112,6 +112,13 @@ func TestMistakesPreventCreation(t *testing.T) {
 	}
 }
 
+func TestNodeNeedsADatabase(t *testing.T) {
+	t.Setenv(rootkey.PassphraseVariable, "correct horse battery staple")
+	t.Setenv("KEYWARD_DATABASE", "")
+
+	wantStatus(t, 1, "serve --check")
+}
+
 func TestExistingInstallationOpensDespiteMistakes(t *testing.T) {
 	commandtest.WriteConfig(t, `database: ""`)
 	t.Setenv(rootkey.PassphraseVariable, placeholder)
