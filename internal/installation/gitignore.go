@@ -11,12 +11,14 @@ import (
 // one create the names that have no constant here.
 var (
 	// HSMNames are in a node's directory for HSMs.
-	HSMNames = []string{LockFile, "host", "hsms", "hsm-addresses.json", "hsm-roots", "manufacturer", "scratch"}
+	HSMNames = []string{
+		LockFile, KnownSealsFile, "host", "hsms", "hsm-addresses.json", "hsm-roots", "manufacturer", "scratch",
+	}
 	// EndpointNames are in a node's endpoint directory.
 	EndpointNames = []string{NodeEnvFile, NodeServedFile, "endpoint.crt"}
 
 	dataNames = slices.Concat(HSMNames, EndpointNames, []string{
-		SQLiteFile + "*", URLFile, RootKeyFile + "*", SealKeyFile, KnownSealsFile, reserveFile, socketFile,
+		SQLiteFile + "*", URLFile, RootKeyFile + "*", SealKeyFile, reserveFile, socketFile,
 		EnvFile, EnvFile + "-[0-9]*", ServedFile, EventsDir, "events.db*", TrailDir, TrailDir + ".restoring",
 		BackupDir, "backups", "drill", "seeded", "hsm-audit", "ExampleKeyStore", "key-stores", "cloudhsm-cli",
 		RestoringFile, "restored-from", "restored-without", "replaced-*", "moved-to-nodes",

@@ -116,7 +116,10 @@ func TestNodeNeedsADatabase(t *testing.T) {
 	t.Setenv(rootkey.PassphraseVariable, "correct horse battery staple")
 	t.Setenv("KEYWARD_DATABASE", "")
 
-	wantStatus(t, 1, "serve --check")
+	_, stderr, status := keyward(t, "serve --check")
+	if status != 1 || !strings.Contains(stderr, "the database setting is empty") {
+		t.Errorf("status %d: %s", status, stderr)
+	}
 }
 
 func TestExistingInstallationOpensDespiteMistakes(t *testing.T) {
