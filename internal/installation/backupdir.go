@@ -3,6 +3,7 @@ package installation
 import (
 	"errors"
 	"os"
+	"regexp"
 )
 
 // BackupDir has a copy of the database while a backup is made. The backup locks it.
@@ -11,12 +12,15 @@ const BackupDir = "backup"
 // MigratedDir is the directory inside a work directory where a backup migrates a second copy of the database.
 const MigratedDir = "migrated"
 
-// RemoveCopies removes MigratedDir and all files in a locked work directory, except its lock.
+// isCopy also matches SQLite's files beside a database, and temporary files.
+var isCopy = regexp.MustCompile(`^\.?(keyward|events)\.db($|[-.])|^` + MigratedDir + `$`)
+
+// RemoveCopies removes the copies of databases in a locked work directory. Other files are the user's,
+// as with --data in a project that has a directory of the same name.
 func (d Dir) RemoveCopies() error {
 	files, err := os.ReadDir(string(d))
 	for _, f := range files {
-		isCopy := f.Type().IsRegular() || f.Name() == MigratedDir
-		if isCopy && f.Name() != LockFile {
+		if isCopy.MatchString(f.Name()) {
 			err = errors.Join(err, os.RemoveAll(d.Path(f.Name())))
 		}
 	}

@@ -129,7 +129,7 @@ func New(c Config) (*Fleet, error) {
 	if err := errors.Join(durable.Mkdir(f.parentFolder()), f.importShare()); err != nil {
 		return nil, err
 	}
-	if err := os.RemoveAll(f.scratch()); err != nil { // it would keep keys after their deletion
+	if err := f.clearScratch(); err != nil { // it would keep keys after their deletion
 		c.Log.Warn("removing the copy of an interrupted inspection failed", "error", err)
 	}
 	if err := f.writeRoots(); err != nil { // a full disk must not keep the API from starting

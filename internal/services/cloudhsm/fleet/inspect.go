@@ -11,7 +11,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
+	"syscall"
 
 	"keyward/internal/base/hardening"
 	"keyward/internal/hsm/hsmproto"
@@ -51,15 +53,34 @@ func (f *Fleet) inspectBackup(ctx context.Context, b *cloudhsm.Backup, export *h
 // scratch returns the directory for the copy that is being inspected.
 func (f *Fleet) scratch() string { return filepath.Join(f.config.Dir, "scratch") }
 
+// copyName matches the results of rand.Text.
+var copyName = regexp.MustCompile(`^[A-Z2-7]{26,}$`)
+
+// clearScratch removes the copies, and then their directory unless it also has the user's files.
+func (f *Fleet) clearScratch() error {
+	entries, err := os.ReadDir(f.scratch())
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+
+	for _, e := range entries {
+		if copyName.MatchString(e.Name()) {
+			err = errors.Join(err, os.RemoveAll(filepath.Join(f.scratch(), e.Name())))
+		}
+	}
+	_ = syscall.Rmdir(f.scratch())
+	return err
+}
+
 // inspect runs an HSM process that only reads a backup or a directory. prepare names that in the configuration, and may create scratch.
 func (f *Fleet) inspect(ctx context.Context, prepare func(c *hsmproto.BootConfig, scratch string) error) (_ *hsmproto.Inspected, err error) {
 	f.inspecting.Lock()
 	defer f.inspecting.Unlock()
 	dir := f.scratch()
-	if err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700)); err != nil {
+	if err := errors.Join(f.clearScratch(), os.MkdirAll(dir, 0o700)); err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	defer func() { err = errors.Join(err, f.clearScratch()) }()
 	c := hsmproto.BootConfig{Inspect: new(hsmproto.Inspection)}
 	defer func() { clear(c.ProviderShare); clear(c.PlatformSecret) }()
 	if c.ProviderShare, err = f.config.PlatformSecret(providerShare); err != nil {
