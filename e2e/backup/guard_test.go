@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
@@ -39,7 +40,7 @@ func TestGuardAfterRestore(t *testing.T) {
 	for name, refused := range map[string]bool{"open": true, "closed": false} {
 		restored := keywardtest.Start(t, keywardtest.Options{Data: filepath.Join(dir, name), Args: args})
 		usage := must.Value(restored.KMS().GetKeyLastUsage(t.Context(), &kms.GetKeyLastUsageInput{KeyId: key.KeyId}))(t)
-		if !usage.TrackingStartDate.Equal(*key.CreationDate) {
+		if restarted := usage.TrackingStartDate.Sub(*key.CreationDate) >= 744*time.Hour; restarted != refused {
 			t.Errorf("%s: tracked since %v", name, usage.TrackingStartDate)
 		}
 		_, err := restored.KMS().DisableKey(t.Context(), &kms.DisableKeyInput{KeyId: key.KeyId})

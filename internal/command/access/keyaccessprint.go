@@ -47,10 +47,17 @@ func (r *keyAccessReport) text() string {
 }
 
 func (r *keyAccessReport) lastUse() string {
-	if r.LastUsed != nil {
+	tracked := aws.ToTime(r.TrackedSince)
+	none := "none since " + tracked.UTC().Format(time.RFC3339)
+
+	switch {
+	case r.LastUsed == nil:
+		return none
+	case r.LastUsed.Before(tracked):
+		return none + "; the last known use was at " + r.LastUsed.UTC().Format(time.RFC3339)
+	default:
 		return r.LastUsed.UTC().Format(time.RFC3339)
 	}
-	return "none since " + aws.ToTime(r.TrackedSince).UTC().Format(time.RFC3339)
 }
 
 // period claims 30 days only if the audit log has them, or the key's whole life.

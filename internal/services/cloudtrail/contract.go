@@ -19,6 +19,8 @@ type Store interface {
 	Pack(ctx context.Context, segments []*Segment, upTo Mark) error
 	// Backlog returns the approximate size, in bytes, of the events that are not packed yet.
 	Backlog() int64
+	// LostUntil returns the time of the last restore or reported loss of events, or zero.
+	LostUntil(ctx context.Context) (time.Time, error)
 	// Search calls yield with the matching segments until it returns false. They are sorted by Last, then by Seq,
 	// latest first. It finds each event once, also while segments are merged.
 	Search(ctx context.Context, q Search, yield func(*Segment) (bool, error)) error

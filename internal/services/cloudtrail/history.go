@@ -153,7 +153,15 @@ func (s *Service) KeyUses(ctx context.Context, scope arn.Scope, keyID string, fi
 }
 
 // CompleteSince returns the time since which History has all changes, and all uses of keys are counted.
+// A restore moves it forward, because the events between the backup and the restore are missing.
 func (s *Service) CompleteSince(ctx context.Context) (time.Time, error) {
+	retained, err := s.RetainedSince(ctx)
+	lost, unread := s.config.Store.LostUntil(ctx)
+	return later(retained, lost), errors.Join(err, unread)
+}
+
+// RetainedSince returns the time at which the audit log begins. Unlike CompleteSince, it ignores gaps.
+func (s *Service) RetainedSince(ctx context.Context) (time.Time, error) {
 	newest, err := s.config.Store.Unindexed(ctx, 1)
 	since := s.config.Now().Add(-Retention)
 	if len(newest) > 0 {

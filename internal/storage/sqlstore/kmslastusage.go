@@ -58,6 +58,9 @@ func (s *kmsStore) LastUse(ctx context.Context, scope arn.Scope, id string) (las
 		FROM (SELECT 1) AS one LEFT JOIN kms_key k ON k.account = ?1 AND k.region = ?2 AND k.id = ?3
 		LEFT JOIN kms_last_usage u ON u.account = ?1 AND u.region = ?2 AND u.key_id = ?3`,
 		scope.Account, scope.Region, id).Scan(&started, &created, &last.Operation, &used, &last.EventID, &last.RequestID)
+	if err != nil {
+		return last, tracked, err
+	}
 	if last.Operation == "" { // see restartTracking
 		started = max(started, used)
 	} else {
@@ -67,7 +70,13 @@ func (s *kmsStore) LastUse(ctx context.Context, scope arn.Scope, id string) (las
 	if there := created >= 0; there && unsaved.Time.UnixMilli() >= max(created, used) {
 		last = unsaved
 	}
-	return last, fromMillis(started), err
+
+	tracked = fromMillis(started)
+	lost, err := s.db.timeSetting(ctx, lostUsesSetting)
+	if lost.After(tracked) {
+		tracked = lost
+	}
+	return last, tracked, err
 }
 
 // LastUses implements keys.Store.
@@ -87,7 +96,12 @@ func (s *kmsStore) LastUses(ctx context.Context, scope arn.Scope, first, last st
 
 // NoteLostUses stores that uses of keys before now may be missing.
 func (db *DB) NoteLostUses(ctx context.Context, now time.Time) error {
-	return db.PutSetting(ctx, lostUsesSetting, []byte(now.UTC().Format(time.RFC3339)))
+	return db.PutSetting(ctx, lostUsesSetting, []byte(now.UTC().Truncate(time.Millisecond).Format(time.RFC3339Nano)))
+}
+
+// LostUntil implements cloudtrail.Store.
+func (t Trail) LostUntil(ctx context.Context) (time.Time, error) {
+	return t.timeSetting(ctx, lostUsesSetting)
 }
 
 // AwaitUses implements keys.Store.

@@ -158,13 +158,13 @@ func (c *keyContext) idleDays(k *keys.Snapshot) ([]string, bool) {
 		return nil, false
 	}
 	if c.idle == nil && c.failure == nil {
-		lost, waitErr := c.service.Store.AwaitUses(c.ctx)
+		_, waitErr := c.service.Store.AwaitUses(c.ctx)
 		last, tracked, err := c.service.Store.LastUse(c.ctx, k.Scope, k.ID)
 		if err := errors.Join(waitErr, err); err != nil {
 			c.failure = exception.Internal("reading the last use of a key", err)
 			return nil, false
 		}
-		since := slices.MaxFunc([]time.Time{last.Time, k.Created, tracked, lost}, time.Time.Compare)
+		since := slices.MaxFunc([]time.Time{last.Time, k.Created, tracked}, time.Time.Compare)
 		days := max(0, c.call.Time.Sub(since)/(24*time.Hour)) // another node's clock may be ahead
 		c.idle = []string{strconv.Itoa(int(days))}
 	}

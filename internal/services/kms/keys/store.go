@@ -64,8 +64,8 @@ type Store interface {
 	// continues after the given key, or begins if that is nil. Keys with imported material are listed by Key.Due, which may be before the
 	// expiry. The cost must not depend on the number of keys that do not end, except multi-Region keys.
 	Ending(ctx context.Context, scope arn.Scope, after *Ending, before time.Time, limit int) ([]Ending, error)
-	// LastUse returns the last use of a key from the stored events (audit.Event.Used), or zero. Uses before tracked are
-	// unknown; tracked is zero if all uses are known. Deleting a key deletes its last use.
+	// LastUse returns the last use of a key from the stored events (audit.Event.Used), or zero. Uses before tracked may
+	// be missing, as after a restore; tracked is zero if all uses are known. Deleting a key deletes its last use.
 	LastUse(ctx context.Context, scope arn.Scope, id string) (last LastUse, tracked time.Time, err error)
 	// AwaitUses waits until LastUse has all uses at this node. Uses before the returned time may be missing, because tracking
 	// began then, or because of a restore or a loss of events. The time is zero if no uses are missing.

@@ -37,5 +37,5 @@ export function KeyUse({ metadata: { KeyId, CreationDate } }) {
       empty=${html`<p>${partial ? `No use was recorded ${during}, but some of that time is unknown.` : `This key was not used ${during}.`}</p>`}
       actions=${Object.keys(periods).map(name => html`
         <button type="button" aria-pressed=${name === period} onClick=${() => setPeriod(/** @type {keyof typeof periods} */ (name))}>${name}</button>`)} />
-    ${partial && html`<p><small>The counts are complete only since <${Time} at=${output.CountedSince} />. The key's last use is always kept.</small></p>`}`
+    ${partial && html`<p><small>The counts are complete only since <${Time} at=${output.CountedSince} />.</small></p>`}`
 }

@@ -45,7 +45,8 @@ function LastUse({ id }) {
   if (!output) return error && html`<${Unread} error=${error} />`
   const { Operation, Timestamp, CloudTrailEventId } = output.KeyLastUsage ?? {}
   if (!Timestamp) return html`Not used since <${Time} at=${output.TrackingStartDate} />`
-  return html`<a href=${href('events', CloudTrailEventId)}>${Operation}</a>, ${fromNow(Timestamp, now())} (<${Time} at=${Timestamp} />) · <a href=${href('keys', id, 'access')}>View usage</a>`
+  const gap = Number(Timestamp) < Number(output.TrackingStartDate) && html`<br />Uses before <${Time} at=${output.TrackingStartDate} /> may be missing.`
+  return html`<a href=${href('events', CloudTrailEventId)}>${Operation}</a>, ${fromNow(Timestamp, now())} (<${Time} at=${Timestamp} />) · <a href=${href('keys', id, 'access')}>View usage</a>${gap}`
 }
 
 /** @param {{ metadata: AWS.KeyMetadata, onClose: () => void }} props */

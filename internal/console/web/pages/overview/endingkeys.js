@@ -33,6 +33,7 @@ export function EndingKey({ of }) {
       ${EndDate ? html` ${fromNow(EndDate, now())} (<${Time} at=${EndDate} />).` : ' after its replicas are deleted.'}
       ${LastUse ? ` Last use: ${fromNow(LastUse.Time, now())}, ${LastUse.Operation}.`
     : TrackingStartDate && html` It has not been used since <${Time} at=${TrackingStartDate} />.`}
+      ${LastUse && Number(LastUse.Time) < Number(TrackingStartDate) && html` Uses before <${Time} at=${TrackingStartDate} /> may be missing.`}
       ${isRiskyDeletion(of) && html`
         <strong class="cause">This key was used recently. If you still need it, open the key and cancel the deletion.</strong>`}
     </li>`
