@@ -98,7 +98,7 @@ func TestProductionRisks(t *testing.T) {
 	h := newHost(t, newNetwork(t), "")
 	h.sh(guide(t, "script") + readers)
 
-	h.wantRisks("keyward admin backup --to /var/backups/keyward", "restore")
+	h.wantRisks("keyward admin backup --no-check --to /var/backups/keyward", "restore")
 	h.wantRisks(asAlice+"keyward admin backup; keyward admin seal remove 2", "recovery")
 	h.sh("keyward setup --yes", "added the recovery passphrase")
 	h.wantRisks("cp -p /etc/keyward/seal.key /var/lib/keyward", "seal")

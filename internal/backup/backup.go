@@ -40,8 +40,8 @@ type Request struct {
 	// PassphraseFile has a passphrase that opens the file, in addition to the installation's seal. It may be empty.
 	PassphraseFile string
 	Passphrase     secret.Bytes // replaces PassphraseFile
-	// Check restores the finished file as a test, before it gets its name.
-	Check bool
+	// NoCheck skips the test restore that the finished file must pass before it gets its name.
+	NoCheck bool
 	// EventsSince leaves out older events. If it is zero, the installation's size limit decides.
 	EventsSince time.Time
 	AllEvents   bool // ignores that limit, as Close does
@@ -254,7 +254,7 @@ func (w *writer) ending(seals *rootkey.Seals) *operator.EndBackupInput {
 	}
 	removed := slices.DeleteFunc(w.removed, func(id string) bool { return id == "" }) // files of releases before 0.4.0
 	return &operator.EndBackupInput{
-		Seals: new(strings.Join(fingerprints, " ")), OwnPassphrase: new(w.record.OwnSeal != 0), Proved: new(true), Checked: &w.Check,
+		Seals: new(strings.Join(fingerprints, " ")), OwnPassphrase: new(w.record.OwnSeal != 0), Proved: new(true), Checked: new(!w.NoCheck),
 		RemovedFiles: operation.Optional(strings.Join(removed[:min(len(removed), operator.MaxRemovedFiles)], " ")), // others count as missing
 		BesideData:   w.besideData(),
 		FileId:       operation.Optional(w.record.ID),

@@ -196,7 +196,7 @@ func (j *Job) write(ctx context.Context, r Request, o observation) (Written, out
 	j.sequence = j.sequence.next(o.runs)
 
 	r.sequence = j.sequence
-	r.Check = true
+	r.NoCheck = false // the job shares the nightly flags, but its retention relies on the check
 	r.EventsSince = salvage.NoEvents
 	r.lender = &j.lender
 	if o.full != nil {

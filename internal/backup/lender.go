@@ -55,7 +55,7 @@ func (l *lender) find(ctx context.Context, store fileStore, to string) []string 
 	return l.backups
 }
 
-// wasJustChecked reports whether a backup with --check has read a file back. That counts only if the
+// wasJustChecked reports whether a verified backup has read a file back. That counts only if the
 // file has appeared since the job last looked.
 func (l *lender) wasJustChecked(path string, now stamp) bool {
 	isNew := l.path != "" && path != l.path

@@ -56,11 +56,11 @@ func (s *site) checks(name string) []diagnosis.Check {
 	return slices.DeleteFunc(out.Checks, func(c diagnosis.Check) bool { return c.Name != name })
 }
 
-// verified writes a backup with --check, which must count.
+// verified writes a verified backup, which must count.
 func (s *site) verified(to string, keep int) Written {
 	s.t.Helper()
 	r := s.request()
-	r.To, r.Keep, r.Check = to, keep, true
+	r.To, r.Keep, r.NoCheck = to, keep, false
 
 	written := must.Value(Write(s.t.Context(), r))(s.t)
 	if !written.Complete() || s.lastRecorded() != written.Path {

@@ -17,7 +17,7 @@ func (w *writer) checkBeforeClosing(ctx context.Context, size int64) error {
 		return err
 	}
 
-	if !w.Check && !bucket.IsURL(w.To) {
+	if w.NoCheck && !bucket.IsURL(w.To) {
 		return nil
 	}
 	temporary, err := newScratch()

@@ -137,7 +137,7 @@ func (w *writer) writeFile(ctx context.Context, seals *rootkey.Seals) (err error
 	}
 
 	path := Join(dir, w.record.Name)
-	if w.Check && len(w.Gaps)+len(w.Faults) == 0 {
+	if !w.NoCheck && len(w.Gaps)+len(w.Faults) == 0 {
 		if failed := w.verify(ctx, file); failed != nil { // the file may still have the only copy of some keys
 			if w.continuous() && ctx.Err() != nil { // the job was stopped, and repeats it when it starts
 				return errors.Join(ctx.Err(), os.Remove(file.Name()))

@@ -145,8 +145,9 @@ func (s *site) decrypt(key usedKey) error {
 	return err
 }
 
+// request skips the test restore, which most tests do not need.
 func (s *site) request() Request {
-	return Request{Config: s.config, To: s.to, Keep: s.keep, Call: operatorclient.New(s.client).Call}
+	return Request{Config: s.config, To: s.to, Keep: s.keep, NoCheck: true, Call: operatorclient.New(s.client).Call}
 }
 
 // backUp writes a full backup, and returns its path.

@@ -38,7 +38,7 @@ func (w *writer) upload(ctx context.Context, file *os.File, url string) error {
 	}
 
 	began := time.Now()
-	object, err := store(ctx, b, path.Base(url), io.NewSectionReader(file, 0, info.Size()), w.Check)
+	object, err := store(ctx, b, path.Base(url), io.NewSectionReader(file, 0, info.Size()), !w.NoCheck)
 	w.idle += time.Since(began)
 
 	if errors.Is(err, errDiffers) {

@@ -20,7 +20,7 @@ func nameBeforeFailure(path string) (name string, failed bool) {
 	return failureMark.ReplaceAllString(name, ""), failureMark.MatchString(name)
 }
 
-// FailedCheck is an error for Request.Check. The file is kept, and replaces no other one.
+// FailedCheck is the error for a file that fails its test restore. The file is kept, and replaces no other one.
 type FailedCheck struct {
 	Path string
 	// Cause is why the file could not be read back. If it is nil, the file can be restored, but

@@ -77,7 +77,7 @@ func TestKeepAndReplace(t *testing.T) {
 
 	r := s.request()
 	r.Keep = 2
-	r.Check = true
+	r.NoCheck = false
 	third := must.Value(Write(t.Context(), r))(t).Path
 
 	if got := s.files(); !slices.Equal(got, []string{second, third}) || s.lastRecorded() != third {
@@ -152,7 +152,7 @@ func TestFailedVerificationDoesNotCount(t *testing.T) {
 
 	r := s.request()
 	r.Keep = 1
-	r.Check = true
+	r.NoCheck = false
 	r.Progress = func(step string, _ time.Duration) {
 		if step == "opening the backup" { // the disk has changed a byte
 			flipByte(t, must.Get(filepath.Glob(s.to + "/.*unfinished"))[0], -1)
@@ -182,7 +182,7 @@ func TestClosingBackup(t *testing.T) {
 	}
 
 	r.To = s.to
-	r.Check = true
+	r.NoCheck = false
 	final := must.Value(Write(t.Context(), r))(t).Path
 	if s.decrypt(key) == nil {
 		t.Error("the installation is not closed")

@@ -105,7 +105,7 @@ keyward login https://kms.example.com --remote
 
 	"admin backup": `
 # As root, back up the installed service and verify the file
-keyward admin backup --check
+keyward admin backup
 
 # Back up to a directory, and keep the latest 14 backups
 keyward admin backup --to /mnt/backups --passphrase-file passphrase --keep 14

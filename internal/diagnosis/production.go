@@ -199,7 +199,7 @@ func (f InstallationFacts) checkNightly() []Check {
 	case f.Now.Sub(b.Time) > MaxBackupAge:
 		return []Check{atRisk(CheckNightly, "The last backup file is "+span(f.Now.Sub(b.Time))+" old.", backUp)}
 	case !b.Checked:
-		return []Check{atRisk(CheckRestore, "The last backup was made without --check, so restoring it has not been tested.", backUp)}
+		return []Check{atRisk(CheckRestore, "The last backup skipped its test restore.", backUp)}
 	case f.lastFileMissing():
 		return []Check{f.missingFile(CheckNightly)}
 	default:

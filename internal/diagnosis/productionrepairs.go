@@ -21,10 +21,10 @@ func (f InstallationFacts) enableTLS() Step {
 	}
 }
 
-// checkedBackup returns a backup command. Its passphrase makes it work with every seal, including
+// backupCommand returns a backup command. Its passphrase makes it work with every seal, including
 // those that would be lost with the host.
-func (f InstallationFacts) checkedBackup(seal []string) string {
-	return f.command(slices.Concat([]string{"backup", "--check", "--to", "DIR", "--passphrase-file", "FILE"}, seal)...)
+func (f InstallationFacts) backupCommand(seal []string) string {
+	return f.command(slices.Concat([]string{"backup", "--to", "DIR", "--passphrase-file", "FILE"}, seal)...)
 }
 
 func (f InstallationFacts) backUpNightly() Step {
@@ -33,7 +33,7 @@ func (f InstallationFacts) backUpNightly() Step {
 			"(docs/operations/backup.md). DIR is a directory mounted from another host, and FILE contains the " +
 			"recovery passphrase.",
 		Cost:    asOwner,
-		Command: f.checkedBackup(f.sealFlag()),
+		Command: f.backupCommand(f.sealFlag()),
 	}
 }
 
@@ -57,7 +57,7 @@ func (f InstallationFacts) moveSeal(p Process) []Step {
 		{Purpose: "Restart keyward with --seal-key NEWKEY instead of the old seal, and update your backup job to match."},
 		{
 			Purpose: "Make a backup in DIR with the new seal. FILE contains the recovery passphrase.",
-			Command: f.checkedBackup(newSeal),
+			Command: f.backupCommand(newSeal),
 		},
 		{Purpose: "Remove the old seal.", Command: f.command(slices.Concat([]string{"seal", "remove", id}, newSeal)...)},
 		move,

@@ -23,7 +23,6 @@ type ServiceFacts struct {
 	TimerEnabled bool  // and active
 	BackupError  error // why the backup unit's configuration cannot be read
 	BackupFailed bool  // in its last run
-	BackupChecks bool  // it has --check
 
 	BackupIncomplete bool // the failed run still wrote a file
 
@@ -191,7 +190,9 @@ func (s ServiceFacts) repair(c Check) []Step {
 			return c.Repair
 		}
 		return append([]Step{{Purpose: "Load your own credentials and keyward's endpoint settings into this shell."}}, c.Repair...)
-	case needsBackup && s.TimerEnabled && s.BackupChecks:
+	case c.Name == CheckRestore && s.TimerEnabled:
+		return []Step{{Purpose: "Remove any --no-check from /etc/default/keyward-backup."}, s.backUp()}
+	case needsBackup && s.TimerEnabled:
 		return []Step{s.backUp()}
 	case c.Name == CheckEvents:
 		return []Step{{

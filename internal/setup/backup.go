@@ -18,9 +18,6 @@ func (h *host) backupOptions() []string {
 	if h.passphrase.file == "" {
 		flags = withoutFlag(flags, "passphrase-file")
 	}
-	if h.service.Backup.Flag("check") == "" {
-		flags = append(flags, "--check")
-	}
 	return flags
 }
 
@@ -109,7 +106,7 @@ func (h *host) hasCurrentBackup(ctx context.Context, files []string) (bool, erro
 
 	changed := lastModified(slices.Concat(h.service.Files, h.service.Backup.Files,
 		[]string{h.passphrase.file, h.credentialsFile(), h.data.Path(installation.EnvFile)})...)
-	unchecked := h.service.Backup.Bool("check") && !last.Checked
+	unchecked := !last.Checked && h.service.Backup.Flag("check") != "false"
 	if unchecked || last.Time.Before(changed) || time.Since(last.Time) > diagnosis.MaxBackupAge {
 		return false, nil
 	}

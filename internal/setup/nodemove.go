@@ -96,7 +96,7 @@ func (n *nodeSetup) rehearse(ctx context.Context) error {
 	}
 
 	began := time.Now()
-	file, err := n.writeBackup(ctx, backup.Request{Check: true, AllEvents: true})
+	file, err := n.writeBackup(ctx, backup.Request{AllEvents: true})
 	if err == nil {
 		err = n.copyToDatabase(ctx, backup.Restoration{File: file, DryRun: true})
 	}

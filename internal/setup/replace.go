@@ -117,7 +117,6 @@ func (h *host) writeLastBackup(ctx context.Context) (string, error) {
 	written, err := h.backUpService(ctx, h.service, backup.Request{
 		To:         backup.Join(h.backupDirectory(), backup.ReplacedName(time.Now())),
 		Passphrase: passphrase,
-		Check:      true,
 	})
 	if failed, ok := errors.AsType[*backup.FailedCheck](err); ok && failed.Cause == nil {
 		return failed.Path, err

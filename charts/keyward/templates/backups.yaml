@@ -9,7 +9,7 @@ template: {{- include "keyward.pod" (set . "restart" "Never") | nindent 2 }}
 {{- end }}
 
 {{- if include "keyward.backups" . -}}
-{{- $once := list "admin" "backup" "--check" -}}
+{{- $once := list "admin" "backup" -}}
 {{- $nightly := append $once (printf "--keep=%d" (int .Values.backup.keep)) -}}
 {{- $first := include "keyward.needsFirstBackup" . -}}
 apiVersion: batch/v1

@@ -122,11 +122,13 @@ func (s Set) With(properties ...Property) []Setting {
 }
 
 // Typed returns every value of a flag in a command line that has no positional arguments after its
-// flags. A flag without a value yields "true".
+// flags. A flag without a value yields "true", and its negation "false".
 func Typed(args []string, name string) (values []string) {
 	for i, arg := range args {
 		flag, value, inline := strings.Cut(arg, "=")
 		switch {
+		case usertext.Option(arg) == "--no-"+name:
+			values = append(values, "false")
 		case usertext.Option(flag) != "--"+name:
 		case inline:
 			values = append(values, value)

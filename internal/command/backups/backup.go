@@ -26,7 +26,7 @@ type BackupCommand struct {
 	Continuous     bool    `help:"Keep running, and write a verified backup without audit events soon after each change. The files go to the subdirectory \"continuous\"."`
 	Keep           int     `help:"Keep this many of the installation's backups in the directory, and delete older ones, unless they have the last copy of an existing key." absent:"keep all" placeholder:"NUMBER"`
 	PassphraseFile string  `help:"Allow the backup to be decrypted with the passphrase in this file. A passphrase is required if the seal is a TPM or a file in the data directory, unless the installation also has a recovery passphrase, a PKCS #11 seal or a KMS seal." placeholder:"FILE"`
-	Check          bool    `help:"Verify the new file with a test restore, like \"admin restore --check\". If verification fails, the backup fails and older files are kept."`
+	Check          bool    `help:"Verify the new file with a test restore. If that fails, the backup fails and older files are kept. Continuous backups are always verified." default:"true" negatable:""`
 	Close          bool    `help:"Reject all requests from the start of the backup until you run \"admin reopen\". Use this to migrate to another host or database."`
 	EventDays      *uint16 `help:"Exclude audit events older than this many days." absent:"the limit of \"admin trail retention\", or all events" placeholder:"DAYS"`
 	cli.S3Flag
@@ -46,7 +46,6 @@ var _ target.BackupWriter = (*BackupCommand)(nil)
 // Inherit implements target.BackupWriter. --keep is not inherited: manual backups must not displace
 // the nightly ones.
 func (c *BackupCommand) Inherit(line target.CommandLine, scheduled target.BackupOptions) {
-	c.Check = c.Check || c.To == "" && scheduled.Check
 	line.Supply("to", scheduled.To)
 	line.Supply("passphrase-file", scheduled.PassphraseFile)
 }
@@ -60,7 +59,7 @@ func (c *BackupCommand) UseExport(export *backup.Export) { c.export = export }
 // Help implements kong.HelpProvider.
 func (*BackupCommand) Help() string {
 	return "The backup contains all keys except those held by external key managers. " +
-		"The command verifies that stored key material can be decrypted and that policies can be parsed. " +
+		"The command restores the new file to a temporary directory, and decrypts each key. " +
 		"It names keys that the installation itself has lost, which do not affect the exit status. " +
 		"The exit status is 75 if the file was written but contains corrupted records, lacks an unreadable file, " +
 		"or may be missing the newest keys of a cluster that has no healthy HSM. " +
@@ -120,6 +119,8 @@ func (c *BackupCommand) Run(ctx context.Context, env target.Env) error {
 		reportFindings(env, failed.Findings[1:]) // the error has the first
 		return cli.Hinted(err, "keep this file, which has the newest keys, and all older backups; "+
 			"run keyward doctor for repair steps, and then back up again")
+	case failed != nil && errors.Is(err, backup.ErrNoRoom):
+		return cli.Hinted(err, otherDisk+"; to back up without a test restore, add --no-check")
 	case failed != nil:
 		return cli.Hinted(err, "to list all problems, run this command with the backup's passphrase or seal: "+
 			terminal.Command("keyward", "admin", "restore", "--check", failed.Path))
@@ -175,7 +176,7 @@ func (c *BackupCommand) request(env target.Env, i *target.Connection, accessKeyI
 		since = time.Now().AddDate(0, 0, -int(*c.EventDays))
 	}
 	return backup.Request{
-		Config: c.installation(env), To: c.To, Keep: c.Keep, PassphraseFile: c.PassphraseFile, Check: c.Check, Close: c.Close,
+		Config: c.installation(env), To: c.To, Keep: c.Keep, PassphraseFile: c.PassphraseFile, NoCheck: !c.Check, Close: c.Close,
 		EventsSince: since, Release: "keyward " + version.Release, AccessKeyID: accessKeyID, Export: c.export,
 		Call: func(ctx context.Context, operation string, in, out any) error {
 			return c.call(ctx, env, i, operation, in, out)

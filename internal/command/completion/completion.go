@@ -46,6 +46,9 @@ func Propose(root *kong.Node, before []string, typed string) []string {
 		if strings.HasPrefix(typed, "-") || len(words) == 0 {
 			for _, flag := range flags {
 				words = append(words, "--"+flag.Name)
+				if flag.Tag.Negatable != "" {
+					words = append(words, "--no-"+flag.Name)
+				}
 			}
 		}
 	}

@@ -42,7 +42,6 @@ func (t *serviceTarget) Examine(
 		Files:        s.Files,
 		TimerEnabled: s.Timer.Enabled && s.Timer.Active,
 		BackupError:  s.Backup.Err,
-		BackupChecks: s.Backup.Bool("check"),
 		HasConfig:    s.Flag("config") != "",
 	}
 	t.facts.UpgradePending = s.UpgradePending()

@@ -67,5 +67,4 @@ type BackupWriter interface {
 type BackupOptions struct {
 	To             string
 	PassphraseFile string
-	Check          bool
 }

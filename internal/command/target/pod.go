@@ -112,7 +112,7 @@ func (p *podTarget) supplyFlags(line CommandLine) {
 	line.Supply("s3-config", p.S3Config)
 
 	if c, ok := line.command().(BackupWriter); ok {
-		c.Inherit(line, BackupOptions{To: p.Backups, Check: true})
+		c.Inherit(line, BackupOptions{To: p.Backups})
 	}
 	if asOwner := cli.FlagNamed(line.Flags(), "as-owner"); asOwner != nil && p.owner != nil {
 		asOwner.Target.SetBool(true)

@@ -110,7 +110,7 @@ func (t *serviceTarget) supplyFlags(line CommandLine) error {
 }
 
 func (t *serviceTarget) backupOptions() BackupOptions {
-	options := BackupOptions{To: t.Backup.Flag("to"), Check: t.Backup.Bool("check")}
+	options := BackupOptions{To: t.Backup.Flag("to")}
 	if file := t.Backup.Flag("passphrase-file"); cli.Exists(file) {
 		options.PassphraseFile = file
 	}
