@@ -72,6 +72,8 @@ restore:
   id: ""
   # A backup file, or a directory or bucket. The default is the destination of the backups.
   from: ""
+  # Restore even if that brings back access that a newer backup shows as revoked.
+  allowRevokedAccess: false
   # More flags of "keyward admin restore", such as [--passphrase-file=/etc/keyward/passphrase].
   args: []
 

@@ -62,7 +62,7 @@ func TestRestoreNamesWhatItUndoes(t *testing.T) {
 			expect(strings.ReplaceAll(repair, "FILE", "fresh.key") + "\nfails keyward admin seal list --data revived --seal-key stolen.key")
 
 			expect("keyward admin restore old.kwb --data blind --seal-key stolen.key",
-				"disabled, scheduled for deletion or deleted", "rotate it again", "To list these changes", "Seal 2 of the original installation also unlocks this one. If you removed")
+				"disabled, scheduled for deletion or deleted", "rotate it again", "To list all changes", "Seal 2 of the original installation also unlocks this one. If you removed")
 			expect("fails keyward admin restore old.kwb --data none --original missing", "^hint: set --original to a data directory")
 			expect("rm -f keyward-data.lost/{keyward.db*,database}\n"+page, "^warning: .*keyward.db", "Z DisableKey .*"+*c.disabled,
 				"Z UpdateAccessKey .*"+*c.accessKey, "Z DeleteKey .*"+*c.deleted, "audit log was not verified", "in the seals: 2$")

@@ -121,6 +121,7 @@ type archive struct {
 
 	closedSince string   // set by openDatabase
 	neighbours  *survey  // set by examineNeighbours
+	undone      Undone   // set by target.fill
 	history     *History // set by borrowEvents
 	borrowed    Borrowed // set by borrowClusterBackups
 

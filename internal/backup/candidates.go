@@ -285,7 +285,7 @@ func manifestInFile(ctx context.Context, file *installation.Installation, b *clo
 
 // openClusterBackup restores an HSM in memory, with the file's own root key and shares.
 func openClusterBackup(ctx context.Context, file *installation.Installation, b *cloudhsm.Backup) (*hsmnode.OpenedBackup, error) {
-	path := file.Dir.Path("hsm-backup")
+	path := file.Dir.Path(clusterBackupFile)
 
 	contents, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err != nil {

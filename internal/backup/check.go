@@ -128,7 +128,7 @@ func checkFile(ctx context.Context, file io.Reader, r Restoration) (*Report, err
 
 // check is Check for an opened file.
 func (a *archive) check(ctx context.Context, r Restoration) (result *Report, err error) {
-	original, err := readOriginal(ctx, r.Original)
+	original, err := r.readOriginal(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -149,6 +149,10 @@ func (a *archive) check(ctx context.Context, r Restoration) (result *Report, err
 		return nil, fmt.Errorf("restoring %s: %w", r.File, err)
 	}
 	a.examineNeighbours(ctx, r)
+	undone, err := a.compare(ctx, r, original, private.dir())
+	if err != nil {
+		return nil, err
+	}
 	if err := a.borrowClusterBackups(ctx, r, private.dir()); err != nil {
 		return nil, fmt.Errorf("restoring %s: %w", r.File, err)
 	}
@@ -163,8 +167,22 @@ func (a *archive) check(ctx context.Context, r Restoration) (result *Report, err
 	if err := a.requireLastingOpener(ctx, i, r.Seal); err != nil {
 		return nil, err
 	}
+
+	report, err := a.checkKeys(ctx, i, r.Progress)
+	if err != nil {
+		return nil, err
+	}
+	report.Damaged = damaged
+	report.Undone = undone
+	return report, nil
+}
+
+// checkKeys opens every key and secret in the file's database.
+func (a *archive) checkKeys(
+	ctx context.Context, i *installation.Installation, progress func(string, time.Duration),
+) (*Report, error) {
 	c := checker{
-		Report: Report{Made: a.made, Release: a.release, Gaps: a.record.Gaps, Events: a.record.Events, Damaged: damaged}, Installation: i,
+		Report: Report{Made: a.made, Release: a.release, Gaps: a.record.Gaps, Events: a.record.Events}, Installation: i,
 		records: i.DB.KMS(), material: material.NewDefaultStore(i.Root), stores: make(map[string]*storeCheck), elsewhere: make(map[string]string),
 	}
 	c.corrupted = a.record.Damaged
@@ -177,15 +195,29 @@ func (a *archive) check(ctx context.Context, r Restoration) (result *Report, err
 	c.Unusable = a.unusableFiles()
 	c.ClosedAt = a.closedSince
 	c.addDamagedTables(a.record.Tables)
-	c.Undone, err = original.compare(ctx, a, i)
-	if err != nil {
-		return nil, err
-	}
 	if err := c.unlessUnreadable(ctx, c.checkProofs(ctx)); err != nil {
 		return nil, err
 	}
-	return &c.Report, c.run(sqlstore.WithoutChecks(ctx), r.Progress)
+	return &c.Report, c.run(sqlstore.WithoutChecks(ctx), progress)
 }
+
+// checkRestored is checkKeys for a real restore, which must continue whatever the result.
+func (a *archive) checkRestored(
+	ctx context.Context, i *installation.Installation, progress func(string, time.Duration),
+) (report *Report, warning error) {
+	err := hardening.Process()
+	if err == nil {
+		report, err = a.checkKeys(ctx, i, progress)
+	}
+
+	if err := errors.Join(err, os.RemoveAll(i.Dir.Path(clusterBackupFile))); err != nil {
+		return nil, fmt.Errorf("the keys could not be verified: %w", err)
+	}
+	return report, nil
+}
+
+// clusterBackupFile is the name of a temporary copy beside the database.
+const clusterBackupFile = "hsm-backup"
 
 // checker is a check in progress, with a restored database.
 type checker struct {
@@ -346,7 +378,7 @@ func (c *checker) openClusters(ctx context.Context, stores []*keystore.Record) e
 // restoreHsm restores an HSM in memory, or returns the reason why none can be restored. There is
 // no reason if the cluster is empty, because its owner has deleted all HSMs and cluster backups.
 func (c *checker) restoreHsm(ctx context.Context, cluster *cloudhsm.Cluster) (_ *hsmnode.OpenedBackup, reason string, err error) {
-	path := c.Dir.Path("hsm-backup")
+	path := c.Dir.Path(clusterBackupFile)
 	file, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err != nil {
 		return nil, "", err

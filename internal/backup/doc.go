@@ -51,6 +51,7 @@
 //	restore.go   Restore: the steps of a restore
 //	settle.go    the changes to a restored database
 //	original.go  the changes since a backup, in what is left of its installation
+//	newer.go     the revoked access that a restore would bring back
 //	rootkey.go   the root key of a file, for the repair of root.key
 //	trail.go     the files of a restored audit trail
 //	check.go     Check: a trial restore that opens every key

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"keyward/internal/backup/rollback"
 	"keyward/internal/base/arn"
 	"keyward/internal/installation"
 	"keyward/internal/services/kms/keys"
@@ -17,8 +18,8 @@ import (
 // of it returns with the keys.
 type LostAccess struct {
 	Account     string
-	Made        time.Time    // of the backup
-	Differences []Difference // Original is the resource in the backup
+	Made        time.Time             // of the backup
+	Differences []rollback.Difference // Original is the resource in the backup
 }
 
 // savedAccess is the access in one account, according to the newest file that was left behind.
@@ -97,7 +98,7 @@ func (r *KeyReturn) LostAccess(ctx context.Context) (all []LostAccess, _ error) 
 	return all, cmp.Or(err, r.accessErr)
 }
 
-func (a *savedAccess) compare(ctx context.Context, db *sqlstore.DB, account string) ([]Difference, error) {
+func (a *savedAccess) compare(ctx context.Context, db *sqlstore.DB, account string) ([]rollback.Difference, error) {
 	present, err := db.AccountAccess(ctx, account)
 	if err != nil {
 		return nil, err
@@ -114,5 +115,5 @@ func (a *savedAccess) compare(ctx context.Context, db *sqlstore.DB, account stri
 			saved = append(saved, inFile...)
 		}
 	}
-	return slices.DeleteFunc(differences(present, saved), func(d Difference) bool { return d.Original == nil }), nil
+	return slices.DeleteFunc(rollback.Compare(present, saved), func(d rollback.Difference) bool { return d.Original == nil }), nil
 }

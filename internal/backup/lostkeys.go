@@ -23,21 +23,23 @@ type Inherited struct {
 
 // Notes returns a warning for each problem, up to a limit for each kind.
 func (i Inherited) Notes() (notes []Note) {
-	const maxNamed = 20
-
-	for _, faults := range [][]Fault{i.LostKeys, i.Obstacles} {
-		for _, f := range faults[:min(len(faults), maxNamed)] {
-			notes = append(notes, Note{Text: terminal.Visible(f.String()), Warning: true})
-		}
-		if more := len(faults) - maxNamed; more > 0 {
-			notes = append(notes, notef("and %s more; keyward admin restore --check --json FILE lists all",
-				terminal.Thousands(more)))
-		}
-	}
-
+	notes = slices.Concat(faultNotes(i.LostKeys), faultNotes(i.Obstacles))
 	if len(notes) > 0 {
 		notes = append(notes, notef("These problems are the installation's, and not the backup's. "+
 			"For the repair steps, run keyward doctor --all"))
+	}
+	return notes
+}
+
+func faultNotes(faults []Fault) (notes []Note) {
+	const maxNamed = 20
+
+	for _, f := range faults[:min(len(faults), maxNamed)] {
+		notes = append(notes, Note{Text: terminal.Visible(f.String()), Warning: true})
+	}
+	if more := len(faults) - maxNamed; more > 0 {
+		notes = append(notes, notef("and %s more; keyward admin restore --check --json FILE lists all",
+			terminal.Thousands(more)))
 	}
 	return notes
 }

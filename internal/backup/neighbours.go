@@ -43,7 +43,8 @@ func (l LeftBehind) Without(matches func(File) bool) LeftBehind {
 // survey is the result of reading the headers of the files around a backup.
 type survey struct {
 	scanner
-	own      File // what the files are compared with
+	own      File     // what the files are compared with
+	paths    []string // of the other files
 	unlisted []File
 	hidden   Hidden
 }
@@ -60,7 +61,7 @@ func newSurvey(storage *Storage, opener rootkey.Sealer) *survey {
 // examineNeighbours compares the extracted file with the backups beside it. What cannot be read
 // becomes part of the result, because it must not prevent a restore.
 func (a *archive) examineNeighbours(ctx context.Context, r Restoration) {
-	s := newSurvey(r.Storage, r.quietOpener(a.opener))
+	s := newSurvey(r.Storage.withTimeout(r.readTimeout()), r.quietOpener(a.opener))
 	s.roots = append(s.roots, a.seals.Key())
 	a.neighbours = s
 
@@ -135,6 +136,7 @@ func directoriesAround(place string) []string {
 // compare reads the files that own is compared with.
 func (s *survey) compare(ctx context.Context, own File, paths []string) {
 	s.own = own
+	s.paths = paths
 	s.files = append(s.files, own)
 
 	for _, path := range paths {

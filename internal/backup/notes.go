@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"keyward/internal/base/backupfile"
@@ -21,6 +22,9 @@ const UndoneByRestore = `A restore undoes every change since the backup:
   - Seals that were removed can still unlock the backup, and seals that were added are missing.
   - The root key reverts to the one in the backup: if it was rotated since then, rotate it again.
 `
+
+// RevokeAgain follows the list of revocations after a restore.
+const RevokeAgain = "Revoke this access again before you let clients connect."
 
 // Note is something that the operator should know about a restore. Its text is safe to print.
 type Note struct {
@@ -55,6 +59,7 @@ func (r Restored) Notes(data string) []Note {
 
 	return slices.Concat(
 		notes,
+		r.keyNotes(),
 		r.keyStoreNotes(),
 		r.hsmNotes(data),
 		warningNotes(r.Warnings),
@@ -72,6 +77,48 @@ func (r Restored) Incomplete() bool { return len(r.Gaps) > 0 || len(r.Omitted) >
 // Notes describes the keys, cluster backups and audit events that a restore of the file would lack.
 func (r *Report) Notes() []Note {
 	return slices.Concat(r.Inherited.Notes(), warningNotes(r.Borrowed.Warnings()), eventNotes(r.History, r.EventsSince))
+}
+
+// keyNotes names the keys and secrets that do not work in the restored installation.
+func (r Restored) keyNotes() []Note {
+	if r.Keys == nil {
+		return nil
+	}
+
+	notes := faultNotes(r.Keys.Faults)
+	if len(notes) > 0 {
+		notes = append(notes, notef("The other keys work. Keep the older backups, and run keyward doctor --all "+
+			"for the repair steps."))
+	}
+	return append(notes, r.Keys.Inherited.Notes()...)
+}
+
+// DescribeRevocations returns lines that are safe to print, or "" if no revoked access is known to return.
+func (u Undone) DescribeRevocations() string {
+	if len(u.Revocations) == 0 {
+		return ""
+	}
+
+	var text strings.Builder
+	text.WriteString("The restore brings back access that was revoked after the backup, according to " +
+		terminal.Visible(strings.Join(u.Sources, " and ")) + ":\n")
+	for _, revocation := range u.Revocations {
+		text.WriteString("  " + terminal.Visible(revocation.String()) + "\n")
+	}
+	return text.String()
+}
+
+// DescribeUncompared returns a warning that is safe to print, or "" if all newer data was compared.
+func (u Undone) DescribeUncompared() string {
+	if len(u.Uncompared) == 0 {
+		return ""
+	}
+
+	names := terminal.Visible(u.Uncompared[0])
+	if more := len(u.Uncompared) - 1; more > 0 {
+		names += " and " + terminal.Thousands(more) + " more"
+	}
+	return "the backup could not be compared with " + names + ", so revoked access may return unnoticed"
 }
 
 func (r Restored) keyStoreNotes() (notes []Note) {

@@ -1,50 +1,59 @@
 package backup
 
 import (
-	"cmp"
+	"bytes"
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"slices"
 	"strings"
 	"time"
 
+	"keyward/internal/backup/rollback"
+	"keyward/internal/backup/stall"
 	"keyward/internal/base/fault"
 	"keyward/internal/base/rootkey"
 	"keyward/internal/installation"
 	"keyward/internal/services/cloudtrail"
 	"keyward/internal/storage/postgres"
-	"keyward/internal/storage/sqlite"
 	"keyward/internal/storage/sqlstore"
 )
 
-// ErrNoOriginal is returned if nothing in Restoration.Original can be read.
-var ErrNoOriginal = errors.New("the original cannot be read")
+// ErrNoOriginal is returned if Restoration.Original is a path that does not exist.
+var ErrNoOriginal = errors.New("the original does not exist")
 
 // original is what has survived of the installation that a backup was made of.
 type original struct {
-	resources []sqlstore.Resource // nil if its database cannot be read
-	seals     []byte              // its root key file, or nil
-	trail     string              // a directory, if there are no resources
-	warnings  []error
+	state    *databaseState // nil if its database cannot be read
+	seals    []byte         // its root key file, or nil
+	trail    string         // a directory, if there is no state
+	warnings []error
+
+	isUnreadable bool // there is neither a state nor a trail
 }
 
-// Undone lists what a restore undoes, as far as the original shows it.
+// Undone lists what a restore undoes, as far as the original and the newer backups show it.
 type Undone struct {
+	// Revocations are the credentials and permissions that work again, according to the Sources.
+	Revocations []rollback.Revocation
+	Sources     []string
+	Uncompared  []string // data that may be newer, but cannot be read
+
 	Compared    bool // the original's database was read
-	Differences []Difference
+	Differences []rollback.Difference
 	Trail       *cloudtrail.Changes // instead of Differences
 
 	SealsCompared bool
 	RemovedSeals  []rootkey.Seal // in the backup, and not in the original
 	AddedSeals    []rootkey.Seal // the reverse
 
-	Warnings []error // about parts of the original that cannot be read
+	Warnings []error // about newer data that cannot be read
 }
 
 // LostKeys returns the KMS keys that only the original has, or that have other key material there.
-func (u Undone) LostKeys() (lost []Difference) {
+func (u Undone) LostKeys() (lost []rollback.Difference) {
 	for _, d := range u.Differences {
 		if d.Original == nil || d.Original.Kind != sqlstore.KeyResource {
 			continue
@@ -56,37 +65,39 @@ func (u Undone) LostKeys() (lost []Difference) {
 	return lost
 }
 
-// Difference is a resource that is not the same in the backup and in the original. One of them may be nil.
-type Difference struct{ Restored, Original *sqlstore.Resource }
-
-// Either returns the resource, from the backup if it is there.
-func (d Difference) Either() *sqlstore.Resource { return cmp.Or(d.Restored, d.Original) }
-
-// Parts returns the names of the parts that differ. Both resources must exist.
-func (d Difference) Parts() (names []string) {
-	for i, part := range d.Restored.Parts {
-		if part != d.Original.Parts[i] {
-			names = append(names, part.Name)
-		}
+// readOriginal reads Restoration.Original. It changes no data, and needs no seal. It fails only for a
+// mistyped path, because a corrupted or hanging original may be the very reason for the restore.
+func (r Restoration) readOriginal(ctx context.Context) (original, error) {
+	if r.Original == "" {
+		return original{}, nil
 	}
-	return names
+
+	reading, cancel := context.WithCancel(ctx)
+	defer cancel()
+	o, err := stall.Await(ctx, r.readTimeout(), func() (o original, _ error) {
+		err := o.read(reading, r.Original)
+		return o, err
+	})
+
+	if err == nil || errors.Is(err, ErrNoOriginal) {
+		return o, err
+	}
+	return original{isUnreadable: true, warnings: []error{fmt.Errorf("reading the original: %w", err)}}, ctx.Err()
 }
 
-// readOriginal reads Restoration.Original. It changes no data, and needs no seal.
-func readOriginal(ctx context.Context, where string) (o original, err error) {
-	switch {
-	case where == "":
-	case strings.Contains(where, "://"):
-		err = o.readPostgres(ctx, where)
-	case IsDirectory(installation.Dir(where).Path("AWSLogs")):
+func (o *original) read(ctx context.Context, where string) error {
+	if strings.Contains(where, "://") {
+		return o.readPostgres(ctx, where)
+	}
+	if _, err := os.Stat(where); errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%w: %w", ErrNoOriginal, err)
+	}
+
+	if IsDirectory(installation.Dir(where).Path("AWSLogs")) {
 		o.trail = where
-	default:
-		err = o.readDirectory(ctx, installation.Dir(where))
+		return nil
 	}
-	if err != nil {
-		return o, fmt.Errorf("%w: %w", ErrNoOriginal, err)
-	}
-	return o, nil
+	return o.readDirectory(ctx, installation.Dir(where))
 }
 
 // readDirectory reads a data directory. If its database is lost, the trail stands in.
@@ -97,12 +108,10 @@ func (o *original) readDirectory(ctx context.Context, dir installation.Dir) erro
 	case url != "":
 		err = o.readPostgres(ctx, url)
 	default:
-		err = sqlite.Inspect(dir.Path(installation.SQLiteFile), func(db *sql.DB) (err error) {
-			o.resources, err = sqlstore.New(sqlstore.Config{Read: db, Dialect: sqlite.Dialect}).Resources(ctx)
-			return err
-		})
+		o.state, err = readSQLiteState(ctx, dir)
 	}
 	if err != nil {
+		o.state = nil
 		err = fmt.Errorf("%s: %w", dir.DatabasePath(), err)
 		if o.trail = dir.Path(installation.TrailDir); !IsDirectory(dir.Path(installation.TrailDir, "AWSLogs")) {
 			return err
@@ -120,7 +129,7 @@ func (o *original) readPostgres(ctx context.Context, url string) error {
 	if err != nil {
 		return err
 	}
-	if o.resources, err = db.Resources(ctx); err == nil {
+	if o.state, err = readState(ctx, db); err == nil {
 		o.seals, err = db.Setting(ctx, installation.RootKeySetting)
 	}
 	if errors.Is(err, fault.ErrNotFound) { // the root key is in a data directory
@@ -129,62 +138,63 @@ func (o *original) readPostgres(ctx context.Context, url string) error {
 	return errors.Join(err, db.Close())
 }
 
-// compare returns the changes since a backup, whose database is open.
-func (o original) compare(ctx context.Context, from *archive, restored *installation.Installation) (Undone, error) {
-	u := Undone{Compared: o.resources != nil, Warnings: o.warnings}
+// addOriginal records all changes since the backup, and not only the revocations.
+func (c *comparison) addOriginal(ctx context.Context, o original, timeout time.Duration) {
 	if o.seals != nil {
 		var err error
-		if u.RemovedSeals, u.AddedSeals, err = from.seals.Compare(o.seals); err != nil {
-			u.Warnings = append(u.Warnings, fmt.Errorf("reading the original's seals: %w", err))
+		if c.RemovedSeals, c.AddedSeals, err = c.from.seals.Compare(o.seals); err != nil {
+			c.Warnings = append(c.Warnings, fmt.Errorf("reading the original's seals: %w", err))
 		}
-		u.SealsCompared = err == nil
-		u.RemovedSeals = slices.DeleteFunc(u.RemovedSeals, func(s rootkey.Seal) bool { return s.ID == from.record.OwnSeal })
+		c.SealsCompared = err == nil
+		c.RemovedSeals = slices.DeleteFunc(c.RemovedSeals, func(s rootkey.Seal) bool { return s.ID == c.from.record.OwnSeal })
 	}
 	if o.trail != "" {
+		c.addTrail(ctx, o.trail, 5*timeout) // it may have the events of weeks
+	}
+	if o.state == nil {
+		return
+	}
+
+	c.Compared = true
+	c.Differences = rollback.Compare(c.own.resources, o.state.resources)
+
+	descends := o.state.lineage.includes(c.from.record.ID)
+	if !descends && !rollback.SameInstallation(c.own.resources, o.state.resources) {
+		return
+	}
+	if c.from.record.ID == "" { // releases before 0.4.0 kept no history
+		descends = bytes.Equal(o.state.restore.Mark, c.own.restore.Mark)
+	}
+	o.state.seals = o.seals
+	c.add("the original", o.state, descends)
+}
+
+func (c *comparison) addTrail(ctx context.Context, dir string, timeout time.Duration) {
+	const source = "the original's audit log"
+	made := c.from.made
+
+	reading, cancel := context.WithCancel(ctx)
+	defer cancel()
+	changes, err := stall.Await(ctx, timeout, func() (cloudtrail.Changes, error) {
 		// The archive rounds its time to seconds, and events truncate theirs.
-		changes, err := cloudtrail.ReadChanges(ctx, o.trail, from.made.Add(-time.Second))
-		if err != nil {
-			changes.Unreadable = append(changes.Unreadable, err)
-		}
-		changes.List = slices.DeleteFunc(changes.List, func(c cloudtrail.Change) bool { return slices.Contains(routine, c.Name) })
-		u.Trail, u.Warnings = &changes, append(u.Warnings, changes.Unreadable...)
-	}
-	if !u.Compared {
-		return u, ctx.Err()
-	}
-	resources, err := restored.DB.Resources(ctx)
+		return cloudtrail.ReadChanges(reading, dir, made.Add(-time.Second))
+	})
 	if err != nil {
-		u.Compared = false
-		u.Warnings = append(u.Warnings, fmt.Errorf("comparing the backup with the original: %w", err))
-		return u, ctx.Err()
+		changes.Unreadable = append(changes.Unreadable, err)
 	}
-	u.Differences = differences(resources, o.resources)
-	return u, nil
+	if len(changes.Unreadable) > 0 {
+		c.Uncompared = append(c.Uncompared, "parts of "+source)
+	}
+
+	changes.List = slices.DeleteFunc(changes.List, func(c cloudtrail.Change) bool { return slices.Contains(routine, c.Name) })
+	c.Trail = &changes
+	c.Warnings = append(c.Warnings, changes.Unreadable...)
+	c.Revocations = rollback.Merge(c.Revocations, rollback.RevocationsInLog(c.own.resources, made, changes.List))
+	c.Sources = append(c.Sources, source)
 }
 
 // routine are the events whose changes nobody needs to repeat.
 var routine = []string{
 	"BeginBackup", "BackUpClusters", "EndBackup", "DeliverTrail",
 	"BeginContinuousBackup", "EndContinuousBackup", "ReportContinuousBackups",
-}
-
-// differences returns the resources that are not the same in both lists, sorted by kind and name.
-func differences(restored, original []sqlstore.Resource) (found []Difference) {
-	pairs := make(map[[2]string]Difference)
-	for i, r := range restored {
-		pairs[[2]string{r.Kind, r.Name}] = Difference{Restored: &restored[i]}
-	}
-	for i, r := range original {
-		name := [2]string{r.Kind, r.Name}
-		pairs[name] = Difference{pairs[name].Restored, &original[i]}
-	}
-	for _, d := range pairs {
-		if d.Restored == nil || d.Original == nil || d.Restored.State != d.Original.State || d.Parts() != nil {
-			found = append(found, d)
-		}
-	}
-	slices.SortFunc(found, func(a, b Difference) int {
-		return cmp.Or(cmp.Compare(a.Either().Kind, b.Either().Kind), cmp.Compare(a.Either().Name, b.Either().Name))
-	})
-	return found
 }

@@ -40,6 +40,11 @@ type Restoration struct {
 	WithoutEvents bool
 	// Original is optional: the data directory, the directory of the trail or the URL of the database that the backup is compared with.
 	Original string
+	// Approve is asked before a restore brings back revoked access. If it is nil or returns an error,
+	// nothing is restored.
+	Approve func(Undone) error
+	// Verified skips opening the keys, because the caller has just checked the file.
+	Verified bool
 	// Move keeps all seals, HSMs and key store connections. The file must be the final backup of its
 	// installation, without a passphrase of its own, and the nodes must run HSMs. The copy
 	// stays closed, so that no node serves it until the caller has retired the original.
@@ -57,6 +62,7 @@ type Restoration struct {
 
 	standalone bool          // a continuous backup gets nothing from a full one
 	root       *rootkey.Ring // optional: ListDirectory tries it before the seal
+	timeout    time.Duration // see readTimeout
 }
 
 // Restored describes an installation that was made from a backup.
@@ -71,6 +77,7 @@ type Restored struct {
 	KeptPassphrase bool               // see Restoration.KeepPassphrase
 	Omitted        []Omission
 	Undone         Undone
+	Keys           *Report    // the result of opening each key, or nil
 	Warnings       []error    // about damage, and parts other than keys that are not restored
 	Settings       *Settings  // nil if the server ran a release up to 0.6.0
 	History        *History   // nil for a full backup
@@ -97,7 +104,7 @@ func Restore(ctx context.Context, r Restoration) (made Restored, err error) {
 	defer r.Progress("", 0)
 	r.Progress("opening the backup", 0)
 	t := target{Restoration: r, dir: installation.Dir(r.Data), nodes: r.Data == ""}
-	t.original, err = readOriginal(ctx, r.Original)
+	t.original, err = r.readOriginal(ctx)
 	if err != nil {
 		return made, err
 	}
@@ -127,6 +134,7 @@ func Restore(ctx context.Context, r Restoration) (made Restored, err error) {
 	if r.SealKey != "" && r.SealPassphraseFile == "" && r.Seal == "" {
 		seal = rootkey.KeyFile(r.SealKey) // and not a passphrase in an environment variable, which later starts may lack
 	}
+	_, absent := os.Lstat(string(t.dir))
 	unlock, err := t.begin(ctx)
 	if err != nil {
 		return made, err
@@ -134,7 +142,11 @@ func Restore(ctx context.Context, r Restoration) (made Restored, err error) {
 	defer func() { err = errors.Join(err, unlock()) }()
 	r.Progress("restoring the database", 0)
 	if made, err = t.fill(ctx, from, seal); err != nil {
+		_, stopped := errors.AsType[unapproved](err)
 		err = fmt.Errorf("restoring %s: %w", r.File, err)
+		if stopped && errors.Is(absent, os.ErrNotExist) {
+			return made, errors.Join(err, os.RemoveAll(string(t.dir)))
+		}
 		uncleared := t.clear()
 		if uncleared != nil || r.Database != "" { // the database may be filled, if the answer to COMMIT was lost
 			return made, errors.Join(err, uncleared)
@@ -228,7 +240,7 @@ func (t target) requireEmpty() error {
 
 // clear removes everything that a restore creates, except its mark.
 func (t target) clear() error {
-	return t.remove(slices.Concat([]string{installation.RootKeyFile, installation.URLFile}, sqliteFiles, []string{installation.SQLiteFile + "-journal", eventsFile, installation.EventsDir, newTrailDir, HsmLogsDir}, savedDirs)...)
+	return t.remove(slices.Concat([]string{installation.RootKeyFile, installation.URLFile}, sqliteFiles, []string{installation.SQLiteFile + "-journal", eventsFile, installation.EventsDir, newTrailDir, HsmLogsDir, clusterBackupFile}, savedDirs)...)
 }
 
 func (t target) remove(names ...string) error {
@@ -256,6 +268,13 @@ func (t target) fill(ctx context.Context, from *archive, seal rootkey.Sealer) (m
 		return made, err
 	}
 	from.examineNeighbours(ctx, t.Restoration)
+	// The file has been read to its end, so a long wait here cannot break a download.
+	if from.undone, err = from.compare(ctx, t.Restoration, t.original, t.dir); err != nil {
+		return made, err
+	}
+	if err := t.approve(from.undone); err != nil {
+		return made, err
+	}
 	if err := from.borrowClusterBackups(ctx, t.Restoration, t.dir); err != nil {
 		return made, err
 	}

@@ -134,6 +134,7 @@ func TestRestoreReportsWhatItUndoes(t *testing.T) {
 	r.SealConfig = spare
 	r.Place = older
 	r.Original = s.config.Data
+	r.Approve = func(Undone) error { return nil }
 	restored := must.Value(Restore(t.Context(), r))(t)
 
 	if keys := restored.Undone.LostKeys(); len(keys) != 1 || filepath.Base(keys[0].Original.Name) != lost.id {
@@ -152,9 +153,9 @@ func TestRestoreReportsWhatItUndoes(t *testing.T) {
 		t.Errorf("without the original's database: %+v", undone)
 	}
 
-	r.Original = t.TempDir()
+	r.Original = filepath.Join(t.TempDir(), "mistyped")
 	if _, err := Check(t.Context(), r); !errors.Is(err, ErrNoOriginal) {
-		t.Errorf("with an empty original: %v", err)
+		t.Errorf("with a missing original: %v", err)
 	}
 }
 

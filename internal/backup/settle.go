@@ -115,13 +115,16 @@ var errDamagedFile = errors.New("corrupted records were found when this backup w
 // settle prepares the restored database for the command that will use it, which may not be the one that the backup was made of.
 func (t target) settle(ctx context.Context, i *installation.Installation, from *archive) (Restored, error) {
 	made := Restored{Made: from.made, Gaps: from.record.Gaps, HasHsmLogs: from.hasHsmLogs, Settings: from.record.Settings}
+	made.Undone = from.undone
 	if from.record.Damaged {
 		made.Warnings = append(made.Warnings, errDamagedFile)
 	}
-	var err error
-	made.Undone, err = t.original.compare(ctx, from, i)
-	if err != nil {
-		return made, err
+	if !t.Verified {
+		var warning error
+		if made.Keys, warning = from.checkRestored(ctx, i, t.Progress); warning != nil {
+			made.Warnings = append(made.Warnings, warning)
+		}
+		t.Progress("restoring the database", 0)
 	}
 	if err := t.noteMissingEvents(ctx, i, from); err != nil {
 		made.Warnings = append(made.Warnings, fmt.Errorf("recording when the restored audit log begins: %w", err))

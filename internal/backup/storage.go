@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"keyward/internal/backup/stall"
 	"keyward/internal/installation"
 	"keyward/internal/storage/bucket"
 )
@@ -23,7 +24,8 @@ type Storage struct {
 	// Environment has the proxy variables of a service. If it is nil, those of this process apply.
 	Environment map[string]string
 
-	client *bucket.Bucket
+	client   *bucket.Bucket
+	watchdog *stall.Watchdog // see withTimeout
 
 	asOf           time.Time                  // see AsOf
 	pinned         string                     // see pinnedTo
@@ -120,6 +122,10 @@ func (s *Storage) List(ctx context.Context, dir string) (paths []string, err err
 		return paths, err
 	}
 
+	return stall.Do(ctx, s.watch(), dir, func() ([]string, error) { return listLocal(dir) })
+}
+
+func listLocal(dir string) (paths []string, _ error) {
 	entries, err := os.ReadDir(dir)
 	for _, entry := range entries {
 		path := Join(dir, entry.Name())
@@ -132,7 +138,7 @@ func (s *Storage) List(ctx context.Context, dir string) (paths []string, err err
 
 func (s *Storage) open(ctx context.Context, path string) (io.ReadCloser, error) {
 	if !bucket.IsURL(path) {
-		return os.Open(path)
+		return s.watch().Open(ctx, path, func() (io.ReadCloser, error) { return os.Open(path) })
 	}
 
 	b, err := s.Bucket(parent(path))
@@ -143,7 +149,26 @@ func (s *Storage) open(ctx context.Context, path string) (io.ReadCloser, error) 
 	if err != nil {
 		return nil, err
 	}
-	return b.ReadVersion(ctx, filepath.Base(path), id)
+	return s.watch().Open(ctx, path, func() (io.ReadCloser, error) {
+		return b.ReadVersion(ctx, filepath.Base(path), id)
+	})
+}
+
+// withTimeout returns a view for files that a command can do without. It abandons those that hang.
+func (s *Storage) withTimeout(timeout time.Duration) *Storage {
+	var view Storage
+	if s != nil {
+		view = *s
+	}
+	view.watchdog = &stall.Watchdog{Timeout: timeout}
+	return &view
+}
+
+func (s *Storage) watch() *stall.Watchdog {
+	if s == nil {
+		return nil
+	}
+	return s.watchdog
 }
 
 // Exists reports whether there is a file at a path.

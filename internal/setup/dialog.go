@@ -64,6 +64,9 @@ func (h *host) confirm(ctx context.Context) error {
 		h.printPlan()
 	}
 	h.printWarnings()
+	if err := h.approveRevocations(); err != nil {
+		return err
+	}
 	return h.askToContinue(ctx)
 }
 
@@ -93,7 +96,7 @@ func (h *host) printPlan() {
 	case h.Restore != "":
 		h.printf("Restoring into %s. The service stops, and any existing data is moved aside.\n", h.data)
 		h.row("database", database)
-		h.warn("Changes after the backup are undone: newer keys are missing, and revoked credentials work again.")
+		h.warn("All changes after the backup are undone.")
 	default:
 		h.printf("Creating an installation in %s. Use --config to change the permanent choices.\n", h.data)
 		h.row("account", cmp.Or(h.setting("account"), installation.DefaultAccount)+" (permanent)")

@@ -135,6 +135,7 @@ func (n *nodeSetup) copyToDatabase(ctx context.Context, from backup.Restoration)
 	from.Progress = n.Progress
 	from.Storage = n.storage()
 	from.Move = true
+	from.Verified = true
 
 	return n.planned().Run(func() error {
 		_, err := backup.Restore(ctx, from)

@@ -58,6 +58,14 @@ func (h *host) warnOfLostKeys(undone backup.Undone) {
 	}
 }
 
+// approveRevocations is a decision of its own, and precedes the confirmation of the whole plan.
+func (h *host) approveRevocations() error {
+	if h.Restore == "" || h.restore.done || len(h.restore.undone.Revocations) == 0 {
+		return nil
+	}
+	return h.ApproveRevocations(h.restore.undone)
+}
+
 // list formats the first items as indented lines.
 func list(items []string) (text string) {
 	for _, item := range items[:min(len(items), maxListed)] {

@@ -28,6 +28,7 @@ type restorePlan struct {
 	replaces bool // the data directory has another installation
 
 	leftBehind backup.LeftBehind
+	undone     backup.Undone
 	notes      []backup.Note // of the restore, if this run has made it
 
 	shared       string // a temporary copy of a file that only root can read, or ""
@@ -154,6 +155,7 @@ func (h *host) verifyChoice(ctx context.Context) (*backup.Report, error) {
 	p.file = from.Place
 	p.verified = from.Place
 	p.leftBehind = report.LeftBehind
+	p.undone = report.Undone
 	return report, nil
 }
 
@@ -178,6 +180,12 @@ func (h *host) warnOfBackup(report *backup.Report) {
 		h.warn("%s", note.Text)
 	}
 	h.warnings = append(h.warnings, h.describeLeftBehind()...)
+	for _, warning := range report.Undone.Warnings {
+		h.warn("%s", terminal.Visible(warning.Error()))
+	}
+	if warning := report.Undone.DescribeUncompared(); warning != "" {
+		h.warn("%s", warning)
+	}
 	if h.restore.replaces {
 		h.warnOfLostKeys(report.Undone)
 	}
@@ -194,16 +202,11 @@ func (h *host) warnOfBackup(report *backup.Report) {
 // examineBackup verifies the backup, and compares it with the installation that it replaces.
 func (h *host) examineBackup(ctx context.Context, from backup.Restoration) (*backup.Report, error) {
 	from.WithoutEvents = h.WithoutEvents
-	if h.restore.replaces {
+	if h.restore.replaces && exists(string(h.data)) {
 		from.Original = string(h.data)
 	}
 
 	report, err := h.verifyBackup(ctx, from)
-	if errors.Is(err, backup.ErrNoOriginal) {
-		from.Original = ""
-		report, err = h.verifyBackup(ctx, from)
-	}
-
 	if hint := backup.RestoreHint(from.File, err); hint != "" {
 		return nil, &Error{err, hint}
 	}
@@ -333,6 +336,9 @@ func (h *host) restoreData(ctx context.Context) (string, error) {
 	from.SealConfig = h.seal.target
 	from.Database = h.database()
 	from.WithoutEvents = h.WithoutEvents
+	from.Verified = true
+	// The service has already stopped, so revocations since the plan are only added to the result.
+	from.Approve = func(backup.Undone) error { return nil }
 
 	var restored backup.Restored
 	err := h.service.Run(func() (err error) {
@@ -357,6 +363,7 @@ func (h *host) restoreData(ctx context.Context) (string, error) {
 		h.printf("warning: %v\n", warning)
 	}
 	h.restore.leftBehind = restored.LeftBehind // the destination may have changed since the plan
+	h.restore.addRevocations(restored.Undone)
 	h.restore.notes = h.withoutCopies(restored.Notes(string(h.data)), restored.History)
 
 	for _, seal := range restored.DroppedSeals {

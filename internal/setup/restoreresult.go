@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"keyward/internal/backup"
+	"keyward/internal/backup/rollback"
 	"keyward/internal/base/terminal"
 )
 
@@ -57,7 +58,19 @@ func (p *restorePlan) describeNotes() string {
 	for _, note := range p.notes {
 		text += note.String() + "\n"
 	}
+	if revocations := p.undone.DescribeRevocations(); revocations != "" {
+		text += revocations + backup.RevokeAgain + "\n"
+	}
 	return text
+}
+
+// addRevocations adds those that only the restore has found, in the replaced installation's last backup.
+func (p *restorePlan) addRevocations(later backup.Undone) {
+	known := len(p.undone.Revocations)
+	p.undone.Revocations = rollback.Merge(p.undone.Revocations, later.Revocations)
+	if len(p.undone.Revocations) > known {
+		p.undone.Sources = append(p.undone.Sources, later.Sources...)
+	}
 }
 
 // describeLeftBehind returns a warning for each backup that may have what the installation lacks.

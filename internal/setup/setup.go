@@ -50,6 +50,8 @@ type Options struct {
 	ChooseBackup func(*backup.Restoration) error
 	// OfferWithoutEvents announces a slow restore, and may set Restoration.WithoutEvents.
 	OfferWithoutEvents func(*backup.Restoration) error
+	// ApproveRevocations returns nil if the restore may bring back revoked access. Yes does not imply that.
+	ApproveRevocations func(backup.Undone) error
 }
 
 // Redactor returns a setting's values without their secrets.

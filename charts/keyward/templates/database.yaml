@@ -30,6 +30,7 @@ Helm also leaves a receipt. A rendered one would be applied before the Job has r
 {{- $from := $restore.from | default $backups | required "set restore.from to the backups' location" -}}
 {{- $nodes := printf "--nodes=%s:4766" (include "keyward.app" (list . "nodes")) -}}
 {{- $args = concat (list "prepare-database" "restore" $from $nodes) $restore.args -}}
+{{- if $restore.allowRevokedAccess }}{{ $args = append $args "--allow-revoked-access" }}{{ end -}}
 
 {{- if $hook -}}
 # Created once the Job has succeeded. As a hook, it outlives rollbacks and the release.

@@ -56,6 +56,16 @@ func ParseSession(document []byte) (*Document, error) {
 // ParseTrust parses the trust policy of a role. The error is a *Malformed.
 func ParseTrust(document []byte) (*Document, error) { return grammars[Trust].parse(document) }
 
+// ParseAny parses a stored policy of any kind, without the checks that apply only to new ones.
+func ParseAny(document []byte) (d *Document, err error) {
+	for _, kind := range []Kind{Resource, Identity, Trust} {
+		if d, err = grammars[kind].read(document); err == nil {
+			break
+		}
+	}
+	return d, err
+}
+
 func (g grammar) parse(document []byte) (*Document, error) {
 	d, err := g.read(document)
 	if err != nil {

@@ -210,7 +210,7 @@ func readHeader(file io.Reader) (*header, error) {
 // data returns the reader of the pieces that follow the header.
 func (h *header) data(root *rootkey.Ring) (*Reader, error) {
 	p, err := newPieces(root, h.sealed, h.read)
-	return &Reader{pieces: p, version: h.read[len(magic)], from: bufio.NewReader(h.from), sealed: make([]byte, pieceSize+tagSize)}, err
+	return &Reader{pieces: p, rootKey: h.sealed, version: h.read[len(magic)], from: bufio.NewReader(h.from), sealed: make([]byte, pieceSize+tagSize)}, err
 }
 
 func (h *header) next(length uint32) []byte {
@@ -239,6 +239,7 @@ func damaged(err error) error {
 // Reader decrypts the data of a file.
 type Reader struct {
 	pieces
+	rootKey []byte
 	version byte
 	from    *bufio.Reader
 	sealed  []byte // the buffer for a piece
@@ -246,6 +247,9 @@ type Reader struct {
 	mark    byte   // of the current piece
 	err     error
 }
+
+// RootKey returns the sealed root key in the file's header. Reading any data authenticates it.
+func (r *Reader) RootKey() []byte { return r.rootKey }
 
 // Read reads the current section. It returns io.EOF only if the section is complete and unchanged.
 func (r *Reader) Read(to []byte) (int, error) {

@@ -42,6 +42,7 @@ func checkBackup(ctx context.Context, env target.Env, from backup.Restoration, i
 		reportSavedSettings(env.Env, found.Settings)
 	}
 	env.ReportWarnings(found.Undone.Warnings)
+	backupchoice.ReportUncompared(env.Env, found.Undone)
 	reportNotes(env, found.Notes())
 	if _, err := fmt.Fprint(env.Stdout, text.String()); err != nil {
 		return err
@@ -66,7 +67,8 @@ func checkBackup(ctx context.Context, env target.Env, from backup.Restoration, i
 	return cmp.Or(found.Damaged, status)
 }
 
-func describeBackup(text *strings.Builder, b *backup.Report) {
+// describeKeys returns a sentence such as "3 keys: all verified."
+func describeKeys(b *backup.Report) string {
 	state := "all verified"
 	if b.Open < b.Keys {
 		state = terminal.Thousands(b.Open) + " verified"
@@ -83,7 +85,11 @@ func describeBackup(text *strings.Builder, b *backup.Report) {
 	if b.External > 0 {
 		state += ", " + terminal.Thousands(b.External) + " in external key stores"
 	}
-	_, _ = fmt.Fprintf(text, "%s: %s.\n", backup.NumberOfKeys(b.Keys), state)
+	return backup.NumberOfKeys(b.Keys) + ": " + state + "."
+}
+
+func describeBackup(text *strings.Builder, b *backup.Report) {
+	_, _ = fmt.Fprintln(text, describeKeys(b))
 	for _, s := range b.Stores {
 		count := fmt.Sprintf("%s: %s of %s keys", terminal.Visible(s.Name), terminal.Thousands(s.Found), terminal.Thousands(s.Keys))
 		switch {

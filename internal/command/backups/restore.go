@@ -32,7 +32,8 @@ type RestoreCommand struct {
 	PassphraseFile string `help:"Read the backup's passphrase from this file." absent:"decrypt the backup with the seal, or prompt for the passphrase" placeholder:"FILE"`
 	Check          bool   `help:"Only verify the backup, by restoring it to a temporary directory and decrypting each key."`
 	WithoutEvents  bool   `help:"Skip audit events and HSM audit logs, to restore faster or because they are corrupted."`
-	Original       string `help:"List the changes that the restore would roll back. Specify the original installation's data directory, audit log directory or database URL." placeholder:"PATH|URL"`
+	Original       string `help:"Also compare the backup with the original installation's data directory, audit log directory or database URL, and list the changes that the restore would roll back." placeholder:"PATH|URL"`
+	backupchoice.RevokedAccessFlag
 	cli.S3Flag
 	cli.AsOfFlag
 	cli.JSONFlag
@@ -99,6 +100,14 @@ func (c *RestoreCommand) restore(ctx context.Context, env target.Env, from backu
 	}
 	c.WithoutEvents = from.WithoutEvents
 
+	from.Approve = func(undone backup.Undone) error {
+		hint := "repeat the command with --allow-revoked-access"
+		if c.forChart {
+			hint = "set restore.allowRevokedAccess=true"
+		}
+		return c.Approve(ctx, env.Env, undone, true, hint)
+	}
+
 	made, err := backup.Restore(ctx, from)
 	if err != nil {
 		return err
@@ -118,6 +127,7 @@ func (c *RestoreCommand) report(env target.Env, made backup.Restored) error {
 	}
 
 	reportNotes(env, made.Notes(c.Data))
+	backupchoice.ReportUncompared(env.Env, made.Undone)
 	backupchoice.ReportLeftBehind(env.Env, made.LeftBehind, "To restore another backup instead, "+
 		"repeat the command with that file, and a new data directory or database.")
 	if advice := made.LeftBehind.ReturnAdvice(c.File, c.AsOfTime(), c.returnCommand); advice != "" {
@@ -128,9 +138,11 @@ func (c *RestoreCommand) report(env target.Env, made backup.Restored) error {
 	if c.forChart {
 		next = "The nodes now start, and recreate their HSMs."
 	}
-	_, err := fmt.Fprintf(env.Stdout,
-		"Restored the backup from %s. Its keys were not verified; use --check to verify them.\n%s\n",
-		terminal.Minute(made.Made), next)
+	result := "Restored the backup from " + terminal.Minute(made.Made) + "."
+	if made.Keys != nil {
+		result += " " + describeKeys(made.Keys)
+	}
+	_, err := fmt.Fprintf(env.Stdout, "%s\n%s\n", result, next)
 	if err == nil && made.Incomplete() {
 		return cli.ExitStatus(cli.StatusIncomplete)
 	}
@@ -159,8 +171,11 @@ func (c *RestoreCommand) summary(made backup.Restored) string {
 	var text strings.Builder
 	text.WriteString(backup.UndoneByRestore)
 	describeUndone(&text, made.Undone)
+	if len(made.Undone.Revocations) > 0 {
+		text.WriteString(backup.RevokeAgain + "\n")
+	}
 	if c.Original == "" {
-		text.WriteString("To list these changes, specify the original installation's " +
+		text.WriteString("To list all changes, specify the original installation's " +
 			"data directory, audit log directory or database:\n  " +
 			c.again("--check", "--original") + " PATH # add the passphrase or seal flag\n")
 	}

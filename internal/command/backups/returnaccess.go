@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"keyward/internal/backup"
+	"keyward/internal/backup/rollback"
 	"keyward/internal/base/terminal"
 	"keyward/internal/diagnosis"
 )
@@ -59,12 +59,8 @@ func (r *returnReport) printLostAccess(ctx context.Context) {
 	}
 }
 
-func describeLostAccess(d backup.Difference) string {
-	name := d.Original.Kind + " " + d.Original.Name
-	if d.Original.Note != "" {
-		name += " (" + d.Original.Note + ")"
-	}
-
+func describeLostAccess(d rollback.Difference) string {
+	name := d.Original.String()
 	if d.Restored == nil {
 		return name + ": missing"
 	}

@@ -7,13 +7,25 @@ import (
 	"time"
 
 	"keyward/internal/backup"
+	"keyward/internal/backup/rollback"
 	"keyward/internal/base/terminal"
 	"keyward/internal/command/cli"
 	"keyward/internal/services/cloudtrail"
 )
 
-// describeUndone writes a line for each change that the original shows, and what was not compared.
+// describeUndone writes what the original and the newer backups show.
 func describeUndone(text *strings.Builder, u backup.Undone) {
+	describeOriginal(text, u)
+
+	text.WriteString(u.DescribeRevocations())
+	if len(u.Revocations) == 0 && len(u.Sources) > 0 {
+		_, _ = fmt.Fprintf(text, "No revoked access returns, according to %s.\n",
+			terminal.Visible(strings.Join(u.Sources, " and ")))
+	}
+}
+
+// describeOriginal writes a line for each change that the original shows, and what was not compared.
+func describeOriginal(text *strings.Builder, u backup.Undone) {
 	line := func(format string, args ...any) {
 		_, _ = fmt.Fprintf(text, "  %s\n", terminal.Visible(fmt.Sprintf(format, args...)))
 	}
@@ -53,17 +65,15 @@ func undoneObject(u backup.Undone) cli.Object {
 		differences = append(differences, describeDifference(d))
 	}
 	return cli.Object{
+		"revocations": u.Revocations, "sources": u.Sources, "uncompared": u.Uncompared,
 		"compared": u.Compared, "differences": differences, "trail": u.Trail, "warnings": u.Warnings,
 		"sealsCompared": u.SealsCompared, "removedSeals": u.RemovedSeals, "addedSeals": u.AddedSeals,
 	}
 }
 
-func describeDifference(d backup.Difference) string {
+func describeDifference(d rollback.Difference) string {
 	r := d.Either()
-	name := r.Kind + " " + r.Name
-	if r.Note != "" {
-		name += " (" + r.Note + ")"
-	}
+	name := r.String()
 	switch {
 	case d.Restored == nil:
 		return name + ": exists only in the original"

@@ -35,6 +35,8 @@ type SetupCommand struct {
 	cli.S3Flag     `group:"backup"`
 	cli.AsOfFlag   `group:"backup"`
 
+	backupchoice.RevokedAccessFlag `group:"backup"`
+
 	ChangePassphrase bool `group:"backup" help:"Only change the recovery passphrase: replace its seal and its stored file, and make a verified backup. With --passphrase-file, that file contains the new passphrase."`
 }
 
@@ -59,6 +61,9 @@ func (c *SetupCommand) Validate() error {
 	}
 	if c.WithoutEvents && c.Restore == "" {
 		return errors.New("--without-events requires --restore")
+	}
+	if c.AllowRevokedAccess && c.Restore == "" {
+		return errors.New("--allow-revoked-access requires --restore")
 	}
 	return c.RequireBucket(c.Restore)
 }
@@ -90,6 +95,9 @@ func (c *SetupCommand) Run(ctx context.Context, env cli.Env) error {
 
 		OfferWithoutEvents: func(from *backup.Restoration) error {
 			return backupchoice.OfferWithoutEvents(ctx, env, from, backupchoice.Pace{WithCheck: true, MayAsk: !c.Yes})
+		},
+		ApproveRevocations: func(undone backup.Undone) error {
+			return c.Approve(ctx, env, undone, !c.Yes, "repeat the command with --allow-revoked-access")
 		},
 		ChangePassphrase: c.ChangePassphrase,
 	}

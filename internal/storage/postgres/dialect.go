@@ -12,6 +12,7 @@ import (
 var dialect = sqlstore.Dialect{
 	Revocations:      25,
 	Registrations:    30,
+	Issuers:          32,
 	Machines:         true,
 	LockSessions:     `LOCK TABLE sign_in, session IN SHARE ROW EXCLUSIVE MODE`, // in the order in which changes write them
 	CachesStatements: true,

@@ -6,6 +6,7 @@ import "keyward/internal/storage/sqlstore"
 var Dialect = sqlstore.Dialect{
 	Revocations:   38,
 	Registrations: 39,
+	Issuers:       41,
 	SaveUses: `INSERT INTO kms_last_usage (account, region, key_id, operation, used_ms, event_id, request_id)
 		SELECT k.account, k.region, k.id, u.value ->> 'operation', u.value ->> 'used', u.value ->> 'eventId', u.value ->> 'requestId'
 		FROM jsonb_each(?) u CROSS JOIN kms_key k

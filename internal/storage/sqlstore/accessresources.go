@@ -10,19 +10,20 @@ import (
 
 // accessKinds select what lets an account's applications call KMS. Each takes the account.
 var accessKinds = []resourceKind{
-	kindWhere("account", "id = ?"),
-	kindWhere("identity", "account = ?"),
-	kindWhere("policy", "account = ?"),
-	kindWhere("identity provider", "account = ?"),
-	{"access key", `SELECT k.id, coalesce((SELECT e.kind || e.path || e.name FROM iam_entity e WHERE e.id = k.principal_id), 'root'), ''
+	kindWhere(AccountResource, "id = ?"),
+	kindWhere(IdentityResource, "account = ?"),
+	kindWhere(PolicyResource, "account = ?"),
+	kindWhere(ProviderResource, "account = ?"),
+	{AccessKeyResource, `SELECT k.id, ` + accessKeyOwner + `, '', created_ms, 0
 		FROM access_key k WHERE k.account = ? AND k.status = 'Active'`, nil},
 }
 
 // keyAccessKinds take the account, Region and ID of a key.
 var keyAccessKinds = []resourceKind{
-	{KeyResource, `SELECT ` + kmsARN + ` || 'key/' || id, '', '', policy FROM kms_key WHERE account = ? AND region = ? AND id = ?`,
+	{KeyResource, `SELECT ` + kmsARN + ` || 'key/' || id, '', '', created_ms, version, policy
+		FROM kms_key WHERE account = ? AND region = ? AND id = ?`,
 		[]string{"policy"}},
-	kindWhere("grant", "account = ? AND region = ? AND key_id = ?"),
+	kindWhere(GrantResource, "account = ? AND region = ? AND key_id = ?"),
 }
 
 func kindWhere(name, condition string) resourceKind {

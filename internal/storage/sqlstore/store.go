@@ -95,6 +95,8 @@ type Dialect struct {
 	Revocations int
 	// Registrations is the number of the migration that added the column iam_provider.registration.
 	Registrations int
+	// Issuers is the number of the migration that added the column iam_provider.authorities.
+	Issuers int
 	// Machines is set if the database has the tables of nodes' machines.
 	Machines bool
 }
