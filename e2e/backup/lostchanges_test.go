@@ -56,7 +56,9 @@ func TestRestoreNamesWhatItUndoes(t *testing.T) {
 				expect(strings.Replace(page, "keyward-data.lost", "'"+database[1]+"'", 1), "original database: 5$", "seals were not compared")
 			}
 
-			said := expect("keyward admin restore old.kwb --data revived --seal-key stolen.key --original keyward-data.lost",
+			const revive = "keyward admin restore old.kwb --data revived --seal-key stolen.key --original keyward-data.lost"
+			expect("fails 1 "+revive+"; test ! -e revived", *c.disabled, *c.scheduled, *c.deleted, *c.accessKey, "seal 2")
+			said := expect(revive+" --allow-revoked-access",
 				"^warning: seal 2 was removed from the original", *c.disabled+": Enabled")
 			repair := strings.Join(regexp.MustCompile(`(?m)^  keyward admin seal .*`).FindAllString(said, 2), "\n")
 			expect(strings.ReplaceAll(repair, "FILE", "fresh.key") + "\nfails keyward admin seal list --data revived --seal-key stolen.key")
@@ -66,6 +68,7 @@ func TestRestoreNamesWhatItUndoes(t *testing.T) {
 			expect("fails keyward admin restore old.kwb --data none --original missing", "^hint: set --original to a data directory")
 			expect("rm -f keyward-data.lost/{keyward.db*,database}\n"+page, "^warning: .*keyward.db", "Z DisableKey .*"+*c.disabled,
 				"Z UpdateAccessKey .*"+*c.accessKey, "Z DeleteKey .*"+*c.deleted, "audit log was not verified", "in the seals: 2$")
+			expect("fails 1 keyward admin restore old.kwb --data logged --seal-key stolen.key --original keyward-data.lost/trail")
 		})
 	}
 }

@@ -28,7 +28,8 @@ func TestRestoreKeepsRecoveryPassphrase(t *testing.T) {
 		test "$(seals kept --seal-passphrase-file paper)" = 2
 
 		keyward admin seal remove 2
-		restore --data removed --original "$KEYWARD_DATA"
+		fails 1 restore --data removed --original "$KEYWARD_DATA"
+		restore --data removed --original "$KEYWARD_DATA" --allow-revoked-access
 		test "$(seals removed)" = 1`, "")
 }
 

@@ -101,7 +101,11 @@ func (h *host) lastProof() proof { return h.proofs[len(h.proofs)-1] }
 func (h *host) restore(from, passphrase string, flags ...string) (data, said string) {
 	h.t.Helper()
 	data = filepath.Join(h.t.TempDir(), "data")
-	r := h.run(append([]string{"admin", "restore", from, "--data", data, "--passphrase-file", passphrase}, flags...)...)
+	args := []string{"admin", "restore", from, "--data", data, "--passphrase-file", passphrase}
+	if from != h.destination { // the newest backup needs no decision
+		args = append(args, "--allow-revoked-access")
+	}
+	r := h.run(append(args, flags...)...)
 
 	if !h.tampered && len(flags) == 0 && strings.Contains(r.stderr, "--as-of") {
 		h.t.Fatalf("routine retention causes a warning:\n%s", r.stderr)

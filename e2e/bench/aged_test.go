@@ -190,7 +190,7 @@ func (a *aged) written(b *testing.B) (bytes int64) {
 	return bytes
 }
 
-// measureBackup reports the memory of `keyward admin backup` without --check.
+// measureBackup reports the memory of `keyward admin backup` without its test restore.
 func (a *aged) measureBackup(b *testing.B) {
 	flags := append([]string{"--to", b.TempDir(), "--passphrase-file", writeSecret(b)}, a.location...)
 	_, peak := backUp(b, a.Installation, flags)

@@ -82,7 +82,7 @@ func (p *patient) mark() (goBack func()) {
 	if !p.isNode {
 		p.sh("cp newest marked")
 		return func() {
-			p.sh(`keyward admin restore "$(cat marked)" --data restored --seal-key seal.key`)
+			p.sh(`keyward admin restore "$(cat marked)" --data restored --seal-key seal.key --allow-revoked-access`)
 			p.Stop()
 			p.options.Data = filepath.Join(p.dir, "restored")
 			p.Installation = keywardtest.Start(p.t, p.options)

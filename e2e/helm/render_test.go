@@ -108,6 +108,8 @@ func TestRenderedValues(t *testing.T) {
 		{"{backup: {claim: backups}, restore: {id: 1}}", "KEYWARD_RESTORE_HISTORY", "helm.sh/hook"},
 		{"restore: {id: 1}", "KEYWARD_NO_INIT", "- init"},
 		{"restore: {id: 1}", "- restore", "sync-wave"},
+		{"restore: {id: 1, from: a, allowRevokedAccess: true}", "--allow-revoked-access", "- init"},
+		{"restore: {id: 1, from: a}", "prepare-database", "--allow-revoked-access"},
 		{"hsms: {replicas: null}", "kind: PersistentVolumeClaim", "keyward-hsms"},
 		{"env: [{name: KEYWARD_DATABASE, valueFrom: {secretKeyRef: {name: pg, key: uri}}}]", "key: uri", "key: database"},
 		{"{databaseCA: {secret: pg}, env: [{name: PGSSLMODE, value: verify-ca}]}", "verify-ca", "verify-full"},

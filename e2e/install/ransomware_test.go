@@ -176,7 +176,7 @@ func TestRecoverFromRansomware(t *testing.T) {
 
 	second.saveConfig("s3.env", server.AddUser("second", policy))
 	restore := strings.Replace(bucketGuide(t, "attack-restore"), "2026-11-04T10:00:00Z", before, 1) +
-		" --yes --passphrase-file paper"
+		" --yes --passphrase-file paper --allow-revoked-access" // the forged installation has deleted the keys
 	t.Log(second.sh(restore, "key-compromise.md", "restore-keys"))
 	second.unchanged(func() { second.sh(restore) })
 

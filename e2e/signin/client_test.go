@@ -235,7 +235,7 @@ func TestSecretSurvives(t *testing.T) {
 		keyward admin replace-secrets 2>&1
 		keyward admin backup --to b.kwb --database "$DATABASE" --seal-key "$SEAL_KEY"
 		keyward admin sign-in add --issuer `+c.provider.Issuer+` --url https://kms.example.com
-		keyward admin restore b.kwb --data data --seal-key "$SEAL_KEY" --original "$DATABASE" 2>&1`, "")
+		keyward admin restore b.kwb --data data --seal-key "$SEAL_KEY" --original "$DATABASE" --allow-revoked-access 2>&1`, "")
 	contains(t, out, "The client secret at "+c.host()+" still works", "sign-in client at "+c.host())
 	restored := keywardtest.Start(t, keywardtest.Options{Data: filepath.Join(dir, "data"), Args: []string{"--seal-key", sealKey}})
 	c = &company{Installation: restored, provider: c.provider}

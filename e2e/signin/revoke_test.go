@@ -108,7 +108,8 @@ func TestLeaver(t *testing.T) {
 	data := filepath.Join(dir, "data")
 	contains(t, c.Shell(dir, `keyward admin backup --to b.kwb --database "$DATABASE" --seal-key "$SEAL_KEY"
 		keyward admin sign-in revoke --person bob
-		keyward admin restore b.kwb --data data --seal-key "$SEAL_KEY" --original "$DATABASE" 2>&1`, ""),
+		fails 1 keyward admin restore b.kwb --data data --seal-key "$SEAL_KEY" --original "$DATABASE"
+		keyward admin restore b.kwb --data data --seal-key "$SEAL_KEY" --original "$DATABASE" --allow-revoked-access 2>&1`, ""),
 		"revocation of bob in account 111122223333: exists only in the original")
 	restored := &company{Installation: keywardtest.Start(t, keywardtest.Options{Data: data, Args: []string{"--seal-key", sealKey}})}
 	contains(t, restored.refusal(token), "has revoked the sign-in")

@@ -32,8 +32,8 @@ func (f RevokedAccessFlag) Approve(
 			return err
 		}
 	}
-	return cli.Hinted(backup.ErrRevokedAccess, "restore the newest backup instead, or block client access, "+
-		hint+", and revoke the listed access again")
+	return cli.Hinted(backup.ErrRevokedAccess, "to restore anyway, "+hint+
+		", and block client access until you have repeated the listed changes")
 }
 
 // ReportUncompared warns if data that may be newer than the backup could not be read.
