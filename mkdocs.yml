@@ -84,6 +84,7 @@ nav:
       - docs/operations/backup.md
       - docs/operations/backup-s3.md
       - docs/operations/restore.md
+      - docs/operations/revoked-access.md
       - docs/operations/restore-keys.md
       - docs/operations/monitoring.md
       - docs/operations/upgrading.md

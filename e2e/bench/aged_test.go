@@ -192,7 +192,7 @@ func (a *aged) written(b *testing.B) (bytes int64) {
 
 // measureBackup reports the memory of `keyward admin backup` without its test restore.
 func (a *aged) measureBackup(b *testing.B) {
-	flags := append([]string{"--to", b.TempDir(), "--passphrase-file", writeSecret(b)}, a.location...)
+	flags := append([]string{"--no-check", "--to", b.TempDir(), "--passphrase-file", writeSecret(b)}, a.location...)
 	_, peak := backUp(b, a.Installation, flags)
 	b.ReportMetric(float64(peak>>20), "peak-MiB")
 }
