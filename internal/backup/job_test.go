@@ -112,6 +112,7 @@ func TestJobKeepsTheLastCopyOfADeletedKey(t *testing.T) {
 	}
 
 	r := s.restoration(only)
+	r.Approve = func(Undone) error { return nil } // the deleted key returns
 	must.Value(Restore(t.Context(), r))(t)
 	must.Do(t, s.startRestored(r).decrypt(brief))
 

@@ -154,6 +154,9 @@ func (c *comparison) add(source string, state *databaseState, descends bool) {
 // revokedSeals returns the seals that a later root key file lacks, and that would unlock the restored
 // installation. A restore drops all others.
 func (c *comparison) revokedSeals(later []byte) (found []rollback.Revocation) {
+	if c.from.record.ID == "" { // before 0.4.0, a file's own passphrase looked like a removed seal
+		return nil
+	}
 	removed, _, _ := c.from.seals.Compare(later) // addOriginal reports an unreadable file
 
 	for _, seal := range removed {

@@ -26,7 +26,7 @@ type BackupCommand struct {
 	Continuous     bool    `help:"Keep running, and write a verified backup without audit events soon after each change. The files go to the subdirectory \"continuous\"."`
 	Keep           int     `help:"Keep this many of the installation's backups in the directory, and delete older ones, unless they have the last copy of an existing key." absent:"keep all" placeholder:"NUMBER"`
 	PassphraseFile string  `help:"Allow the backup to be decrypted with the passphrase in this file. A passphrase is required if the seal is a TPM or a file in the data directory, unless the installation also has a recovery passphrase, a PKCS #11 seal or a KMS seal." placeholder:"FILE"`
-	Check          bool    `help:"Verify the new file with a test restore. If that fails, the backup fails and older files are kept. Continuous backups are always verified." default:"true" negatable:""`
+	Check          bool    `help:"Verify the new file with a test restore. If that fails, the backup fails and older files are kept. --no-check skips the test, except for continuous backups." default:"true" negatable:""`
 	Close          bool    `help:"Reject all requests from the start of the backup until you run \"admin reopen\". Use this to migrate to another host or database."`
 	EventDays      *uint16 `help:"Exclude audit events older than this many days." absent:"the limit of \"admin trail retention\", or all events" placeholder:"DAYS"`
 	cli.S3Flag
