@@ -10,7 +10,7 @@ func TestSetupStopsAtRevokedAccess(t *testing.T) {
 	h.sh(writePaper + unattendedSetup + kmsFunctions + `
 		new_key revoked
 		systemctl start keyward-backup
-		aws kms disable-key --key-id "$(jq -er .KeyId revoked.json)"`)
+		kms DisableKey "$(jq '{KeyId}' revoked.json)"`)
 
 	const restore = unattendedSetup + " --restore /var/backups/keyward"
 	h.unchanged(func() {
