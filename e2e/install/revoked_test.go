@@ -21,7 +21,7 @@ func TestSetupStopsAtRevokedAccess(t *testing.T) {
 	})
 
 	t.Log(h.sh(restore + " --allow-revoked-access | tee output" + kmsFunctions + `
-		grep -F "$(jq -er .KeyId revoked.json)" output
+		id=$(jq -er .KeyId revoked.json); grep -F "$id" output
 		decrypts revoked`))
 	h.unchanged(func() { h.sh(restore) }) // a repetition restores nothing
 }

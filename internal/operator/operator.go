@@ -241,10 +241,8 @@ type Trail interface {
 	ForgetExporter(ctx context.Context, event *audit.Event, name string) error
 	// History returns the changes of resources.
 	History(ctx context.Context, h cloudtrail.History) (all []types.Event, token string, err error)
-	// CompleteSince returns the time since which History and the counts of uses have all events.
+	// CompleteSince returns the time since which History has all changes that are in effect.
 	CompleteSince(ctx context.Context) (time.Time, error)
-	// RetainedSince is like CompleteSince, but ignores the gap that a restore leaves.
-	RetainedSince(ctx context.Context) (time.Time, error)
 	// Limits and ChangeLimits read and change the retention. The next three describe its effect.
 	Limits(ctx context.Context) (cloudtrail.Limits, error)
 	ChangeLimits(ctx context.Context, event *audit.Event, change func(*cloudtrail.Limits)) error

@@ -152,7 +152,7 @@ func (s *KeyService) returnKeys(ctx context.Context, c *operation.Call, in *Retu
 }
 
 func (r *keyReturn) run(ctx context.Context) (_ *ReturnKeysOutput, err error) {
-	since, err := r.Trail.RetainedSince(ctx)
+	since, err := r.Trail.CompleteSince(ctx)
 	if err == nil {
 		r.history, err = r.readHistory(ctx, since)
 	}

@@ -148,20 +148,20 @@ func (s *Service) KeyUses(ctx context.Context, scope arn.Scope, keyID string, fi
 	if all, err = s.config.Store.KeyUses(ctx, scope, keyID, first, last); err != nil {
 		return nil, since, fmt.Errorf("cloudtrail: reading the uses of a key: %w", err)
 	}
-	since, err = s.CompleteSince(ctx)
+	since, err = s.countedSince(ctx)
 	return all, since, err
 }
 
-// CompleteSince returns the time since which History has all changes, and all uses of keys are counted.
-// A restore moves it forward, because the events between the backup and the restore are missing.
-func (s *Service) CompleteSince(ctx context.Context) (time.Time, error) {
-	retained, err := s.RetainedSince(ctx)
+// countedSince returns the time since which all uses of keys are counted. A restore moves it forward,
+// because the uses between the backup and the restore are unknown.
+func (s *Service) countedSince(ctx context.Context) (time.Time, error) {
+	complete, err := s.CompleteSince(ctx)
 	lost, unread := s.config.Store.LostUntil(ctx)
-	return later(retained, lost), errors.Join(err, unread)
+	return later(complete, lost), errors.Join(err, unread)
 }
 
-// RetainedSince returns the time at which the audit log begins. Unlike CompleteSince, it ignores gaps.
-func (s *Service) RetainedSince(ctx context.Context) (time.Time, error) {
+// CompleteSince returns the time since which History has all changes that are in effect.
+func (s *Service) CompleteSince(ctx context.Context) (time.Time, error) {
 	newest, err := s.config.Store.Unindexed(ctx, 1)
 	since := s.config.Now().Add(-Retention)
 	if len(newest) > 0 {

@@ -101,7 +101,7 @@ const absentSetting = "trail absent files"
 // NoteAbsentFiles is for a restore to nodes, which write their files themselves. It prepares the
 // record that Rewrite would leave about the files whose events are gone.
 func (s *Service) NoteAbsentFiles(ctx context.Context) error {
-	since, err := s.RetainedSince(ctx)
+	since, err := s.CompleteSince(ctx)
 	if err != nil {
 		return err
 	}

@@ -19,7 +19,7 @@ func (s *Service) DayTotals(ctx context.Context, scope arn.Scope, first, last in
 	if err := s.CatchUp(ctx); err != nil {
 		return nil, since, err
 	}
-	if since, err = s.CompleteSince(ctx); err != nil {
+	if since, err = s.countedSince(ctx); err != nil {
 		return nil, since, err
 	}
 
