@@ -156,6 +156,7 @@ func (s surface) commands(parent []string, helpArgs string) {
 func (s surface) flags(command string) {
 	help, _ := s.keyward(command + " --help")
 	help, _, _ = strings.Cut(help, "\nExamples:") // their continuation lines look like flags
+	help = strings.ReplaceAll(help, "--[no-]", "--")
 	for _, m := range matches(`^ {2,6}(?:(-\w), )?(--[\w-]+)(=?)`, help) {
 		s.add("flag %s: %s%s", command, m[2], m[3])
 		if m[1] != "" {
