@@ -29,7 +29,9 @@ func TestRestoreRequestWorksOnce(t *testing.T) {
 	original.Shell(dir, job+`database='`+first+`'
 		restore one backups "$database"
 		restore one backups "$database"
-		fails 1 restore two backups "$database"`, "")
+		fails 1 restore two backups "$database"
+		head -c 32 /dev/urandom | base64 > other.key
+		SEAL_KEY=other.key fails 1 restore one backups "$database"`, "")
 
 	restored := original.Join(first, keywardtest.Options{})
 	restored.Shell(dir, "AWS_ENDPOINT_URL="+restored.Endpoint+" "+backUp, "")

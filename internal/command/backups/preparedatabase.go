@@ -36,27 +36,23 @@ type chartInit struct {
 // Run creates only the tables and the root key. The first node does the rest, with its settings.
 // Before an upgrade, it only checks that new pods could use the database.
 func (c *chartInit) Run(ctx context.Context, env target.Env) error {
-	config, err := c.Selected(env)
-	if err != nil {
-		return err
-	}
-
 	empty, err := awaitVerifiedDatabase(ctx, env, c.Database)
 	if err != nil {
 		return err
 	}
 	if !empty {
-		if err := installation.TrySeal(ctx, config); err != nil {
-			return cli.Hinted(err, "put the seal of this database into the Secret")
-		}
-		_, err = fmt.Fprintln(env.Stdout, "The database has an installation, and the seal unlocks it.")
-		return err
+		return requireSeal(ctx, env, c.RootKeyFlags)
 	}
 
 	if err := c.requireFirstInstallation(); err != nil {
 		return err
 	}
 	if err := c.requireNoBackups(ctx, env); err != nil {
+		return err
+	}
+
+	config, err := c.Selected(env)
+	if err != nil {
 		return err
 	}
 	mistake := newseal.CheckVariables(os.Environ(), newseal.Flags(config.SealConfig))
@@ -69,6 +65,19 @@ func (c *chartInit) Run(ctx context.Context, env target.Env) error {
 	}
 
 	_, err = fmt.Fprintln(env.Stdout, "Created a new installation.")
+	return err
+}
+
+func requireSeal(ctx context.Context, env target.Env, flags target.RootKeyFlags) error {
+	config, err := flags.Selected(env)
+	if err != nil {
+		return err
+	}
+	if err := installation.TrySeal(ctx, config); err != nil {
+		return cli.Hinted(err, "put the seal of this database into the Secret")
+	}
+
+	_, err = fmt.Fprintln(env.Stdout, "The database has an installation, and the seal unlocks it.")
 	return err
 }
 
@@ -109,9 +118,10 @@ type chartRestore struct {
 // Needs implements target.Command.
 func (*chartRestore) Needs() target.Needs { return target.Needs{Discovery: target.DiscoverNothing} }
 
-// Run restores the backup, unless the request is left over from an earlier restore.
+// Run restores the backup. If the request is left over from an earlier restore, it checks the database
+// like chartInit instead.
 func (c *chartRestore) Run(ctx context.Context, env target.Env) error {
-	empty, err := awaitDatabase(ctx, env, c.Database)
+	empty, err := awaitVerifiedDatabase(ctx, env, c.Database)
 	if err != nil {
 		return err
 	}
@@ -127,8 +137,8 @@ func (c *chartRestore) Run(ctx context.Context, env target.Env) error {
 				"and make sure that restore.from and restore.args do not select an earlier one",
 		)
 	case done:
-		_, err = fmt.Fprintln(env.Stdout, "This restore.id was already used, so nothing was restored.")
-		return err
+		_, _ = fmt.Fprintln(env.Stdout, "This restore.id was already used, so nothing was restored.")
+		return requireSeal(ctx, env, target.RootKeyFlags{Database: c.Database, SealFlags: c.SealFlags})
 	case !empty:
 		return cli.Hinted(
 			fmt.Errorf("%w; nothing was restored", postgres.ErrNotEmpty),

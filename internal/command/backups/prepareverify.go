@@ -19,7 +19,8 @@ func (c *chartInit) requireFirstInstallation() error {
 	return cli.Hinted(
 		errors.New("the database is empty, but this release was installed before; nothing was changed"),
 		target.ChartRestoreHint+"; to give up all keys and start over instead, uninstall the release, "+
-			"delete its volumes, and run: "+terminal.Command("kubectl", "delete", "configmap", c.Receipt),
+			"delete its volumes, remove initialize from the values, and run: "+
+			terminal.Command("kubectl", "delete", "configmap", c.Receipt),
 	)
 }
 
