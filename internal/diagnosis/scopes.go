@@ -29,12 +29,16 @@ func (s ScopeSummary) Fails() bool {
 }
 
 // Judge returns the Status of a failing scope, given its own diagnosis. An unusable key store is an
-// outage even if the operator may not examine it.
+// outage even if the operator may not examine it, but failed calls may all have been rightly rejected.
 func (s ScopeSummary) Judge(examined Report) string {
-	if examined.Error != "" && len(s.UnusableKeyStores) > 0 {
+	switch {
+	case examined.Error == "":
+		return examined.Status
+	case len(s.UnusableKeyStores) > 0:
 		return StateBroken
+	default:
+		return LabelUnchecked
 	}
-	return examined.Status
 }
 
 // Survey is the result of `keyward doctor --all`. Its Report has what belongs to no account and Region,

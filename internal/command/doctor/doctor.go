@@ -213,7 +213,10 @@ func (c *Command) watch(ctx context.Context, env target.Env, account aws.Config)
 
 // isWell reports whether all key stores are connected and nothing is wrong with them.
 func isWell(found diagnosis.Report) bool {
-	return !slices.ContainsFunc(found.Parts(), func(k diagnosis.KeyStore) bool {
+	waitsElsewhere := slices.ContainsFunc(found.OtherScopes, func(s diagnosis.ScopeSummary) bool {
+		return s.Status != "" && s.Fails() && len(s.UnusableKeyStores) > 0
+	})
+	return !waitsElsewhere && !slices.ContainsFunc(found.Parts(), func(k diagnosis.KeyStore) bool {
 		return len(k.Findings) > 0 || slices.ContainsFunc(k.Links, func(l diagnosis.Link) bool { return l.State != diagnosis.StateWell })
 	})
 }
