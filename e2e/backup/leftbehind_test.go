@@ -208,10 +208,11 @@ func TestOlderFileSample(t *testing.T) {
 	const page = "../../docs/operations/restore.md"
 
 	d := newDestination(startExposure(t, "--empty"), nil)
-	full := d.sh(d.backupCommand())
-	for range 4 {
+	for range 3 {
 		apitest.CreateKey(t, d.Installation)
 	}
+	full := d.sh(d.backupCommand())
+	apitest.CreateKey(t, d.Installation)
 	d.runOnce()
 
 	script := keywardtest.Script(keywardtest.Blocks(t, page, "restore-older", "sh"))

@@ -68,7 +68,8 @@ func TestRestoreNamesWhatItUndoes(t *testing.T) {
 			expect("fails keyward admin restore old.kwb --data none --original missing", "^hint: set --original to a data directory")
 			expect("rm -f keyward-data.lost/{keyward.db*,database}\n"+page, "^warning: .*keyward.db", "Z DisableKey .*"+*c.disabled,
 				"Z UpdateAccessKey .*"+*c.accessKey, "Z DeleteKey .*"+*c.deleted, "audit log was not verified", "in the seals: 2$")
-			expect("fails 1 keyward admin restore old.kwb --data logged --seal-key stolen.key --original keyward-data.lost/trail")
+			expect("fails 1 keyward admin restore old.kwb --data logged --seal-key stolen.key --original keyward-data.lost/trail",
+				*c.disabled, *c.accessKey)
 		})
 	}
 }

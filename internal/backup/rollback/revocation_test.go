@@ -169,15 +169,19 @@ func TestRevocationsInACopy(t *testing.T) {
 
 func TestRevocationsInLog(t *testing.T) {
 	later := noon.Add(time.Second)
+	backup := append(key("Enabled"), one(sqlstore.AccessKeyResource, "Active")...)
 
 	for event, want := range map[cloudtrail.Change]int{
-		{Time: later, Name: "DisableKey", Subject: keyARN}:         1,
-		{Time: later, Name: "DeleteAccessKey", Subject: "{}"}:      1,
-		{Time: later, Name: "EnableKey", Subject: keyARN}:          0,
-		{Time: later, Name: "DisableKey", Subject: keyARN + "new"}: 0,
-		{Time: noon, Name: "DisableKey", Subject: keyARN}:          0,
+		{Time: noon, Name: "DisableKey", Subject: keyARN}:                        1,
+		{Time: later, Name: "DisableKey", Subject: keyARN + "new"}:               0,
+		{Time: later, Name: "EnableKey", Subject: keyARN}:                        0,
+		{Time: noon, Name: "DeleteAccessKey", Subject: `{"accessKeyId":"a"}`}:    1,
+		{Time: later, Name: "DeleteAccessKey", Subject: `{"accessKeyId":"new"}`}: 0,
+		{Time: later, Name: "PutKeyPolicy", Subject: keyARN}:                     1,
+		{Time: later, Name: "PutKeyPolicy", Subject: keyARN + "new"}:             0,
+		{Time: noon, Name: "PutKeyPolicy", Subject: keyARN}:                      0,
 	} {
-		if got := RevocationsInLog(key("Enabled"), noon, []cloudtrail.Change{event}); len(got) != want {
+		if got := RevocationsInLog(backup, noon, []cloudtrail.Change{event}); len(got) != want {
 			t.Errorf("%v: %q, want %d", event, got, want)
 		}
 	}
