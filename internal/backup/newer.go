@@ -137,8 +137,8 @@ func (c *comparison) isOutdated(file File) bool {
 func (c *comparison) add(source string, state *databaseState, descends bool) {
 	other := rollback.Other{Resources: state.resources, Descends: descends}
 	sameSeries := bytes.Equal(state.restore.Mark, c.own.restore.Mark)
-	if !sameSeries {
-		other.Forked = state.restore.Made
+	if made := state.restore.Made; !sameSeries && !made.IsZero() {
+		other.Forked = made.Add(time.Second / 2) // it was rounded; in doubt, the copy knew a resource
 	}
 
 	found := rollback.Revocations(c.own.resources, other)

@@ -116,11 +116,11 @@ func TestRestoreOverOtherData(t *testing.T) {
 	t.Parallel()
 	s := startSite(t)
 	leaked := s.createAccessKey("app")
-	time.Sleep(time.Second) // the date of a backup has no fractions
 	r := s.restoration(s.backUp())
-	must.Value(Restore(t.Context(), r))(t)
+	restored := must.Value(Restore(t.Context(), r))(t)
 	rehearsal := s.startRestored(r)
 
+	time.Sleep(time.Until(restored.Made.Add(time.Second))) // the date of a backup has no fractions
 	s.createAccessKey("newcomer")
 	newest := s.backUp()
 	over := func(other *site) Restoration {
