@@ -112,8 +112,7 @@ func accountSession(account string, operator policy.Caller, withSeal bool, now t
 		Created:     now,
 	}
 
-	// The account's own users and sessions cannot have a colon in their names.
-	session.Name = "operator:" + operatorName(operator)
+	session.Name = identity.OperatorPrefix + operatorName(operator)
 
 	if withSeal {
 		session.Kind = identity.OwnerSession

@@ -43,6 +43,7 @@ import (
 	"keyward/internal/services/kms"
 	"keyward/internal/services/kms/material"
 	"keyward/internal/services/network"
+	"keyward/internal/services/organizations"
 	"keyward/internal/services/tagging"
 	"keyward/internal/storage/events"
 )
@@ -320,8 +321,12 @@ func (i *core) services() []operation.Service {
 	kmsAPI.Rows = append(kmsAPI.Rows, kms.OnNoKey(i.stores.Rows())...)
 	return []operation.Service{
 		kmsAPI, i.clusters.API(), iam.API(i.identity), sts.API(i.identity, i.tokens), i.refusals.API(), i.network.API(), i.trail.API(),
-		i.tagging().API(), oauth.API(i.identity, people, i.data.Root), i.operator(people),
+		i.tagging().API(), i.organizations().API(), oauth.API(i.identity, people, i.data.Root), i.operator(people),
 	}
+}
+
+func (i *core) organizations() *organizations.Service {
+	return organizations.New(i.identity, i.data.Home.Account)
 }
 
 func (i *core) tagging() *tagging.Service {

@@ -102,7 +102,7 @@ func (f *forwarder) isOwn(r *http.Request, head *sigv4.Request) bool {
 		// A URL that is presigned with Signature Version 2 may name a bucket such as "metrics".
 		return hasPage(f.pages, r) && !r.URL.Query().Has("AWSAccessKeyId")
 
-	case "ec2", "tagging":
+	case "ec2", "tagging", "organizations":
 		// keyward has only small parts of these, which its own commands and the console need.
 		return r.UserAgent() == "keyward" || fromBrowser(head)
 

@@ -33,7 +33,7 @@ type MatchedStatement struct {
 func Checks(r *Request) []Check {
 	e := newEvaluation(r)
 	closest, _ := e.resourceAccess()
-	var all []Check
+	all := e.guardrailChecks()
 	if e.attached != nil {
 		c := e.check(e.attached.Kind, closest == unrelated, e.attached)
 		for i := range e.Grants {

@@ -10,6 +10,9 @@ const (
 	Trust    Kind = "trust"    // trust policy of a role
 	Boundary Kind = "boundary" // permissions boundary of a user or role: limits its identity policies
 	Session  Kind = "session"  // session policy: limits the session
+
+	ServiceControl  Kind = "service control"  // SCP: limits the principals of accounts
+	ResourceControl Kind = "resource control" // RCP: limits the use of their keys and roles
 )
 
 // onResource reports whether policies of the kind are attached to a resource and have a Principal element.

@@ -50,6 +50,8 @@ const (
 	NotByName Reason = "no allow by name"
 	// NotAcross: other accounts cannot be given access to the action.
 	NotAcross Reason = "not across accounts"
+	// ClosedAccount: the account of the resource or of the principal is closed.
+	ClosedAccount Reason = "closed account"
 	// TooCostly: evaluating the policies would take too long (see maxCost). AWS has no such error, so the message is
 	// that of NoAllow.
 	TooCostly Reason = "too costly"
@@ -112,6 +114,9 @@ var words = map[Kind]struct{ no, in string }{
 	Trust:    {"role trust policy", "the role trust policy"},
 	Boundary: {"permissions boundary", "a permissions boundary"},
 	Session:  {"session policy", "a session policy"},
+
+	ServiceControl:  {"service control policy", "a service control policy"},
+	ResourceControl: {"resource control policy", "a resource control policy"},
 }
 
 func (d Decision) cause(action string) string {

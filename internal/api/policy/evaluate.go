@@ -5,7 +5,7 @@ package policy
 // The order follows the IAM User Guide, "Policy evaluation logic". As in KMS, an account has only the rights to a key
 // that the key policy gives it.
 //
-//  1. An explicit deny in any policy denies the request.
+//  1. An explicit deny in any policy denies the request, and so does a level of the organization at which no SCP allows it.
 //  2. In the resource's account, a resource policy or grant that names the principal itself allows the request. If it
 //     names the role of a session, the permissions boundary and session policies must allow the request too. If it
 //     names the account, identity policies must also allow it.
@@ -72,8 +72,14 @@ func newEvaluation(r *Request) evaluation {
 }
 
 func (e *evaluation) decide() Decision {
+	if d, denied := e.guardrailDenial(); denied {
+		return d
+	}
 	if by, denied := e.denied(); denied {
 		return e.refuse(ExplicitDeny, by)
+	}
+	if !e.withinSCPs() {
+		return e.refuse(NoAllow, Source{Kind: ServiceControl})
 	}
 	closest, by := e.resourceAccess()
 	switch {
@@ -203,15 +209,17 @@ func (e *evaluation) denied() (Source, bool) {
 			}
 		}
 	}
-	for _, p := range e.principal.Identity {
-		if by, denied := e.deniedBy(p); denied {
-			return by, true
-		}
+	if by, denied := e.deniedByAny(e.principal.Identity); denied {
+		return by, true
 	}
 	if by, denied := e.deniedBy(e.principal.Boundary); denied {
 		return by, true
 	}
-	for _, p := range e.principal.Session {
+	return e.deniedByAny(e.principal.Session)
+}
+
+func (e *evaluation) deniedByAny(policies []*Policy) (Source, bool) {
+	for _, p := range policies {
 		if by, denied := e.deniedBy(p); denied {
 			return by, true
 		}

@@ -76,5 +76,8 @@ var AllowsEverything = &Policy{Kind: Identity, Document: &Document{}, allows: []
 // StandIn returns a principal that is named like p and whose account allows it everything. Decisions about it show what a resource policy or
 // grant allows, and reveal neither the policies nor the tags of p.
 func (p *Principal) StandIn() *Principal {
-	return &Principal{Caller: p.Caller, RoleARN: p.RoleARN, RoleID: p.RoleID, Organization: p.Organization, Identity: []*Policy{AllowsEverything}}
+	return &Principal{
+		Caller: p.Caller, RoleARN: p.RoleARN, RoleID: p.RoleID,
+		Organization: p.Organization, Guardrails: p.Guardrails, Identity: []*Policy{AllowsEverything},
+	}
 }

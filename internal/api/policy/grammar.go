@@ -30,6 +30,9 @@ var grammars = map[Kind]grammar{
 	Session:  {checkStatement: checkIdentity, checkDocument: (*Document).checkStored, empty: oneStatement, actionsLast: true, lenientConditions: true},
 	Resource: {checkStatement: checkResource, checkDocument: func(*Document) error { return nil }, empty: oneStatement},
 	Trust:    {checkStatement: checkTrust, checkDocument: (*Document).checkSids, empty: "Policy has no statements", lenientConditions: true},
+
+	ServiceControl:  {checkStatement: checkSCP, checkDocument: (*Document).CheckElements, empty: oneStatement},
+	ResourceControl: {checkStatement: checkRCP, checkDocument: (*Document).CheckElements, empty: oneStatement},
 }
 
 const oneStatement = "The policy must contain at least one statement."

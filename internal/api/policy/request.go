@@ -8,6 +8,8 @@ type Principal struct {
 	RoleARN, RoleID string
 	// Organization is the path of the principal's account in its organization, such as "o-a1b2c3d4e5/r-ab12/", or empty.
 	Organization string
+	// Guardrails are those of all accounts. They are nil if there are none, or if the principal is exempt.
+	Guardrails *Guardrails
 	// Identity holds the identity policies of the user and its groups, or of the role.
 	Identity []*Policy
 	// Boundary is the permissions boundary, or nil.
@@ -79,6 +81,8 @@ type Request struct {
 	// ResourcePolicy is the policy of the resource. It is nil if the resource cannot have one; then the principal's own
 	// policies decide.
 	ResourcePolicy *Policy
+	// AWSManaged is set for an AWS managed key, to which RCPs do not apply.
+	AWSManaged bool
 	// Grants are the grants of the resource. Those for other grantees are ignored.
 	Grants []Grant
 	// EncryptionContext is checked against the constraints of grants.

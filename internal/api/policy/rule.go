@@ -79,7 +79,7 @@ func completeARN(text string) string {
 }
 
 // allowsShortARNs reports whether resources in policies of the kind may be incomplete ARNs.
-func (k Kind) allowsShortARNs() bool { return k == Identity || k == Boundary }
+func (k Kind) allowsShortARNs() bool { return k == Identity || k == Boundary || k.IsGuardrail() }
 
 // splitARN splits text before the last part of the ARN. If text has fewer parts, tail is empty.
 func splitARN(text string) (head, tail string) {

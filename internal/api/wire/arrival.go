@@ -29,6 +29,8 @@ var (
 var (
 	errKMSBusy     = fault.New(errBusy.Code, "You have exceeded the rate at which you may call KMS. Reduce the frequency of your calls.")
 	errTaggingBusy = fault.New("ThrottledException", "Rate exceeded")
+
+	errOrganizationsBusy = fault.New("TooManyRequestsException", "Rate exceeded")
 )
 
 // throttled returns the throttling error of x's service.
@@ -38,6 +40,8 @@ func (x *exchange) throttled() *fault.Error {
 		return errKMSBusy
 	case "tagging":
 		return errTaggingBusy
+	case "organizations":
+		return errOrganizationsBusy
 	case "ec2":
 		return errEC2Busy
 	case "iam", "sts":

@@ -74,6 +74,10 @@ var jsonServices = map[string]jsonProtocol{
 		namespace: "com.amazonaws.resourcegroupstaggingapi", message: "Message", internalCode: "InternalServiceException",
 		deniedCode: "AccessDeniedException",
 	},
+	"organizations": {
+		namespace: "com.amazonaws.organizations", message: "Message", internalCode: "ServiceException",
+		deniedCode: "AccessDeniedException",
+	},
 	"keyward": {namespace: "keyward", message: "message", internalCode: "InternalFailure", deniedCode: "AccessDeniedException"},
 }
 

@@ -58,7 +58,7 @@ func (s *Service) insertFirstAccount(tx Tx, id string) error {
 	if err := tx.InsertAccount(&Account{ID: id, Created: s.Now()}); err != nil {
 		return err
 	}
-	return tx.SetOrganization(newOrganization())
+	return tx.SetOrganization(NewOrganization())
 }
 
 // ensureAdministrator returns the user without access keys. It creates a missing one.

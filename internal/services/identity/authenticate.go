@@ -100,6 +100,9 @@ func (s *Service) readEntry(ctx context.Context, from Reader, id string, now tim
 	if err != nil {
 		return nil, err
 	}
+	if e.principal.Guardrails.IsClosed(e.principal.Account) {
+		return nil, errInactive
+	}
 	e.validUntil, e.records = now.Add(s.credentials.ageLimit(now)), read.names
 	return e, nil
 }

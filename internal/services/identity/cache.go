@@ -2,6 +2,7 @@ package identity
 
 import (
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -74,6 +75,8 @@ type cache struct {
 	// changes is incremented by forget and discard. put discards entries that were read before the latest change.
 	changes int64
 	gaps    *gaps // nil without a Preloader
+
+	guardrails cachedGuardrails
 }
 
 func newCache(size int) *cache {
@@ -205,11 +208,14 @@ func (c *cache) remove(id string) {
 	}
 }
 
-// forget removes the entries that were made of records that have changed.
+// forget removes the entries that were made of records that have changed. Without records, they may be unknown.
 func (c *cache) forget(records []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.changes++
+	if len(records) == 0 || slices.Contains(records, everything) {
+		c.guardrails = cachedGuardrails{}
+	}
 	for _, record := range records {
 		c.gaps.forgot(record, c.made[record])
 		if record == everything {

@@ -298,6 +298,12 @@ type Reader interface {
 	Deletion(ctx context.Context, account, id string) (*Deletion, error)
 	// Organization returns the path of the accounts in their organization, or "" if they are in none.
 	Organization(ctx context.Context) (string, error)
+	// ControlPolicies and Targets return the intact records by ID, and a *fault.IntegrityError if there are others.
+	ControlPolicies(ctx context.Context) ([]*ControlPolicy, error)
+	Targets(ctx context.Context) ([]*Target, error)
+	ControlPolicy(ctx context.Context, id string) (*ControlPolicy, error)
+	// Target returns NewTarget if there is no record.
+	Target(ctx context.Context, id string) (*Target, error)
 }
 
 // Tx is used within a Change. Its reads see its writes.
@@ -343,6 +349,12 @@ type Tx interface {
 	SetAlias(account, alias string) error
 	// SetOrganization replaces the path that Organization returns.
 	SetOrganization(path string) error
+	// PutControlPolicy and PutTarget insert or replace a record. Nodes of the last release would ignore it, so they require UpgradeFinished.
+	PutControlPolicy(*ControlPolicy) error
+	PutTarget(*Target) error
+	DeleteControlPolicy(id string) error
+	// UpgradeFinished reports whether the nodes of older releases are shut out for good.
+	UpgradeFinished() (bool, error)
 	// NoteKnownSecret records that the installation has had a secret that people know since then. An earlier record stays.
 	NoteKnownSecret(since time.Time) error
 	// Replaces names what the transaction changes, if other processes may have cached it. They pass it to Service.Forget.

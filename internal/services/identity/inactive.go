@@ -11,7 +11,7 @@ import (
 	"keyward/internal/base/secret"
 )
 
-// errInactive is the error of load and lookup for an inactive access key. Only Authenticate distinguishes it from that for an unknown key.
+// errInactive is the error of load and lookup for an inactive access key, and for a closed account. Only Authenticate distinguishes it from that for an unknown key.
 var errInactive = fmt.Errorf("%w: %w", fault.ErrNotFound, sigv4.ErrUnknownKey)
 
 // signedInactive rejects a request that is correctly signed with an inactive access key. It implements wire.InactiveKey.

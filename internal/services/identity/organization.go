@@ -26,8 +26,8 @@ func OrganizationPath(name string) (string, error) {
 	}
 }
 
-// newOrganization returns the path of a new organization.
-func newOrganization() string {
+// NewOrganization returns the path of a new organization.
+func NewOrganization() string {
 	path, _ := OrganizationPath("o-" + strings.ToLower(NewID("")[:10]))
 	return path
 }

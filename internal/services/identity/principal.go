@@ -16,20 +16,28 @@ import (
 type principals struct {
 	Reader
 	*compiledPolicies
+	guardrails func(context.Context) (*policy.Guardrails, error)
 }
 
-func (s *Service) principals(from Reader) principals { return principals{from, &s.policies} }
+func (s *Service) principals(from Reader) principals {
+	guardrails := func(ctx context.Context) (*policy.Guardrails, error) { return s.guardrailsFrom(ctx, from) }
+	return principals{from, &s.policies, guardrails}
+}
+
+// addOrganization adds what all principals of the organization share.
+func (s principals) addOrganization(ctx context.Context, p *policy.Principal) (err error) {
+	if p.Organization, err = s.Organization(ctx); err != nil {
+		return err
+	}
+	p.Guardrails, err = s.guardrails(ctx)
+	return err
+}
 
 // userPrincipal returns the principal for a user, or for the account's root user if id is the account's ID.
 func (s principals) userPrincipal(ctx context.Context, account, id string) (*policy.Principal, error) {
-	organization, err := s.Organization(ctx)
-	if err != nil {
-		return nil, err
-	}
 	if id == account {
 		p := rootPrincipal(account)
-		p.Organization = organization
-		return p, nil
+		return p, s.addOrganization(ctx, p)
 	}
 	user, err := s.EntityByID(ctx, id)
 	if err != nil {
@@ -39,7 +47,10 @@ func (s principals) userPrincipal(ctx context.Context, account, id string) (*pol
 		Caller: policy.Caller{
 			Type: policy.TypeUser, PrincipalID: user.ID, ARN: user.ARN(), Account: user.Account, UserName: user.Name,
 		},
-		Organization: organization, Context: tagContext(user.Tags),
+		Context: tagContext(user.Tags),
+	}
+	if err := s.addOrganization(ctx, p); err != nil {
+		return nil, err
 	}
 	return p, s.addPolicies(ctx, p, user)
 }
@@ -135,11 +146,25 @@ func (s principals) sessionPrincipal(ctx context.Context, t *Session) (p *policy
 	} else if p.Temporary == nil {
 		p.Temporary = &policy.Credentials{Created: t.Created}
 	}
+	if t.isOperators() {
+		p.Guardrails = nil
+	}
 	p.AccessKeyID = t.AccessKeyID
 	p.Context["aws:tokenissuetime"] = []string{t.Created.UTC().Format(time.RFC3339)}
 	p.Context[mfaPresent] = []string{"false"}
 	addSession(p, t)
 	return p, s.addSessionPolicies(ctx, p, t)
+}
+
+// OperatorPrefix begins the names of the sessions that operators open in teams' accounts. The accounts'
+// own sessions cannot have a colon in their names.
+const OperatorPrefix = "operator:"
+
+// isOperators reports whether the session is exempt from guardrails, so that operators can examine and
+// repair even a frozen or closed account.
+func (t *Session) isOperators() bool {
+	ofRoot := t.PrincipalID == t.Account && (t.Kind == OwnerSession || t.Kind == FederatedSession)
+	return ofRoot && strings.HasPrefix(t.Name, OperatorPrefix)
 }
 
 // mfaPresent is "false" for temporary credentials, and absent for access keys.
@@ -171,10 +196,6 @@ func (s principals) rolePrincipal(ctx context.Context, t *Session) (*policy.Prin
 	if err != nil {
 		return nil, err
 	}
-	organization, err := s.Organization(ctx)
-	if err != nil {
-		return nil, err
-	}
 	p := &policy.Principal{
 		Caller: policy.Caller{
 			Type: policy.TypeAssumedRole, PrincipalID: role.ID + ":" + t.Name,
@@ -183,7 +204,10 @@ func (s principals) rolePrincipal(ctx context.Context, t *Session) (*policy.Prin
 				Type: "Role", PrincipalID: role.ID, ARN: role.ARN(), Account: role.Account, UserName: role.Name,
 			}},
 		},
-		RoleARN: role.ARN(), RoleID: role.ID, Organization: organization, Context: tagContext(role.Tags),
+		RoleARN: role.ARN(), RoleID: role.ID, Context: tagContext(role.Tags),
+	}
+	if err := s.addOrganization(ctx, p); err != nil {
+		return nil, err
 	}
 	return p, s.addPolicies(ctx, p, role)
 }

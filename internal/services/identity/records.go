@@ -37,6 +37,16 @@ func (r *recorder) Organization(ctx context.Context) (string, error) {
 	return path, r.check(err)
 }
 
+func (r *recorder) Targets(ctx context.Context) ([]*Target, error) {
+	all, err := r.Reader.Targets(ctx)
+	return all, r.check(err)
+}
+
+func (r *recorder) ControlPolicies(ctx context.Context) ([]*ControlPolicy, error) {
+	all, err := r.Reader.ControlPolicies(ctx)
+	return all, r.check(err)
+}
+
 func (r *recorder) AccessKey(ctx context.Context, id string) (*AccessKey, error) {
 	r.names = append(r.names, id)
 	k, err := r.Reader.AccessKey(ctx, id)
@@ -134,6 +144,16 @@ func (t tracked) SetOrganization(path string) error {
 	return t.changing(everything).SetOrganization(path)
 }
 
+// Every principal has the guardrails of all accounts.
+
+func (t tracked) PutTarget(target *Target) error { return t.changing(everything).PutTarget(target) }
+func (t tracked) PutControlPolicy(p *ControlPolicy) error {
+	return t.changing(everything).PutControlPolicy(p)
+}
+func (t tracked) DeleteControlPolicy(id string) error {
+	return t.changing(everything).DeleteControlPolicy(id)
+}
+
 // No principal depends on these records, but continuous backups must notice their changes.
 
 func (t tracked) SetAlias(account, alias string) error {
@@ -158,3 +178,4 @@ func (t tracked) DeleteSignIns(ids ...string) error     { return t.tx.DeleteSign
 func (t tracked) InsertDeletion(d *Deletion) error      { return t.tx.InsertDeletion(d) }
 func (t tracked) NoteKnownSecret(since time.Time) error { return t.tx.NoteKnownSecret(since) }
 func (t tracked) Replaces(kind, ref string) error       { return t.tx.Replaces(kind, ref) }
+func (t tracked) UpgradeFinished() (bool, error)        { return t.tx.UpgradeFinished() }

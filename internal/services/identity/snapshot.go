@@ -11,7 +11,8 @@ import (
 // only once. It is for one goroutine, and its records must not be changed.
 type Snapshot struct {
 	Reader
-	Of map[Kind][]*Entity
+	Of         map[Kind][]*Entity
+	Guardrails *policy.Guardrails
 
 	organization string
 	byName       map[recordName]*Entity
@@ -27,7 +28,7 @@ type recordName struct {
 }
 
 // NewSnapshot reads the users, groups and roles of an account.
-func NewSnapshot(ctx context.Context, r Reader, account string) (s *Snapshot, err error) {
+func NewSnapshot(ctx context.Context, r *Service, account string) (s *Snapshot, err error) {
 	s = &Snapshot{Reader: r, Of: map[Kind][]*Entity{}, byName: map[recordName]*Entity{}, byID: map[string]*Entity{}, policies: map[recordName]*ManagedPolicy{}}
 	for _, kind := range []Kind{User, Group, Role} {
 		if s.Of[kind], err = r.Entities(ctx, account, kind); err != nil {
@@ -37,8 +38,15 @@ func NewSnapshot(ctx context.Context, r Reader, account string) (s *Snapshot, er
 			s.byName[recordName{account, kind, strings.ToLower(e.Name)}], s.byID[e.ID] = e, e
 		}
 	}
-	s.organization, err = r.Organization(ctx)
+	if s.organization, err = r.Organization(ctx); err != nil {
+		return nil, err
+	}
+	s.Guardrails, err = r.Guardrails(ctx)
 	return s, err
+}
+
+func (s *Snapshot) principals() principals {
+	return principals{s, &s.compiled, func(context.Context) (*policy.Guardrails, error) { return s.Guardrails, nil }}
 }
 
 // Organization implements Reader.
@@ -72,12 +80,12 @@ func (s *Snapshot) Policy(ctx context.Context, account, name string) (p *Managed
 
 // PrincipalNamed is like Service.PrincipalNamed.
 func (s *Snapshot) PrincipalNamed(ctx context.Context, name string) (*policy.Principal, error) {
-	return principals{s, &s.compiled}.named(ctx, name)
+	return s.principals().named(ctx, name)
 }
 
 // PoliciesOf returns the identity policies of an entity, without its groups' policies.
 func (s *Snapshot) PoliciesOf(ctx context.Context, e *Entity) ([]*policy.Policy, error) {
 	var p policy.Principal
-	err := principals{s, &s.compiled}.addIdentity(ctx, &p, e)
+	err := s.principals().addIdentity(ctx, &p, e)
 	return p.Identity, err
 }

@@ -79,6 +79,9 @@ func (db *DB) CheckRows(ctx context.Context, visit func(BadRow)) error {
 	}
 
 	for _, l := range db.allTables() {
+		if l.since > applied {
+			continue
+		}
 		if l == keyTable.layout && applied < formatMigration {
 			l = keysWithoutFormat()
 		}

@@ -133,6 +133,7 @@ func (db *DB) StateFingerprint(ctx context.Context, selected func(setting string
 		settingTable.layout, accountTable.layout, accountAliasTable.layout, entityTable.layout,
 		policyTable.layout, providerTable.layout, profileTable.layout, revocationTable.layout,
 		accessKeyTable.layout, keyStoreTable.layout, testTable.layout,
+		controlPolicyTable.layout, targetTable.layout,
 	}
 	for _, name := range []string{"vpc", "subnet", "security_group", "network_acl", "network_interface"} {
 		tables = append(tables, versionColumns(name))
@@ -152,8 +153,17 @@ func versionColumns(table string) *layout {
 func (db *DB) fingerprint(
 	ctx context.Context, tables []*layout, selected func(setting string) bool,
 ) (Fingerprint, error) {
+	applied, err := appliedMigration(ctx, db.read)
+	if err != nil {
+		return 0, err
+	}
+
 	var sum Fingerprint
 	for _, l := range tables {
+		if l.since > applied {
+			continue
+		}
+
 		err := db.scan(ctx, l, func(r row) {
 			if l == settingTable.layout && !selected(fmt.Sprint(r.values[0])) {
 				return

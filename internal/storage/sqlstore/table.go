@@ -36,6 +36,8 @@ type layout struct {
 	besideProof string
 	// material is set if a row may be the last way to key material.
 	material bool
+	// since is the migration that has added the table, if the last release lacks it.
+	since int64
 
 	columns                         []string
 	insertSQL, updateSQL, upsertSQL string
@@ -86,6 +88,7 @@ func (db *DB) allTables() []*layout {
 		profileTable.layout, revocationTable.layout, accessKeyTable.layout, sessionTable.layout, signInTable.layout,
 		clusterTable.layout, backupTable.layout, copyTable.layout, keyStoreTable.layout,
 		keyTable.layout, aliasTable.layout, grantTable.layout, testTable.layout, discardTable.layout, unclaimedTable.layout,
+		controlPolicyTable.layout, targetTable.layout,
 	}
 	if db.dialect.Machines {
 		all = append(all, placeTable.layout)

@@ -42,6 +42,7 @@ type table struct {
 // codes are the error codes for invalid requests, by operation.Service.Name.
 var codes = map[string]string{
 	"kms": "ValidationException", "keyward": "ValidationException", "cloudhsm": "CloudHsmInvalidRequestException", "iam": "ValidationError", "iam-toolbox": "ValidationException", "sts": "ValidationError", "tagging": "ValidationException",
+	"organizations": "InvalidInputException",
 }
 
 // Code returns the error code with which a service rejects invalid input.

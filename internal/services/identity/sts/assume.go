@@ -166,6 +166,9 @@ func (s sessions) assumableRole(ctx context.Context, c *operation.Call, in *sts.
 	if err == nil {
 		denied, err = deniedRequest(c, c.Principal, role, facts, "sts:AssumeRole", keysFor(role))
 	}
+	if err == nil && denied == nil {
+		denied, err = s.deniedPower(ctx, c, role, keysFor(role))
+	}
 	failed := err != nil && !errors.Is(err, fault.ErrNotFound)
 	if denied == nil || failed {
 		return role, err
@@ -179,6 +182,23 @@ func (s sessions) assumableRole(ctx context.Context, c *operation.Call, in *sts.
 	}
 	// Like AWS, give no reason: the role may belong to another account.
 	return nil, c.Refuse(iam.AccessDenied("User: %s is not authorized to perform: %s on resource: %s", c.Caller.ARN, denied.Action, denied.Resource), denied)
+}
+
+// deniedPower is like deniedRequest, for the installation-wide permission that an account's access role requires.
+func (s sessions) deniedPower(
+	ctx context.Context, c *operation.Call, role *identity.Entity, keys operation.Keys,
+) (*policy.Request, error) {
+	if needed, err := s.NeedsPowerToAssume(ctx, c.Caller.Account, role); err != nil || !needed {
+		return nil, err
+	}
+
+	r := c.RequestFor(operation.Resource{
+		ARN: role.ARN(), Owner: role.Account, Action: "sts:AssumeRole", Keys: keys, Power: true,
+	})
+	if policy.Evaluate(&r).Allowed {
+		return nil, nil
+	}
+	return &r, nil
 }
 
 // deniedRequest returns the first request that the caller needs permission for and does not have, or nil. The role's trust policy and the

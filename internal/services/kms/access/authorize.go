@@ -76,7 +76,7 @@ func (c *keyContext) addKeyPolicy() (err error) {
 	if k == nil {
 		return nil
 	}
-	c.request.ResourcePolicy = k.Compiled
+	c.request.ResourcePolicy, c.request.AWSManaged = k.Compiled, k.Managed
 	c.request.Grants, err = c.service.grantsFor(c.ctx, k, c.request.Principal, c.access.child)
 	return err
 }
@@ -128,8 +128,9 @@ func (c *keyContext) hideForeign(d policy.Decision) policy.Decision {
 	}
 	c.request.Resource, c.request.Account = c.target.ARN, c.target.Account
 	c.request.ResourcePolicy, c.request.Grants = policy.AllowsNothing, nil
+	c.request.AWSManaged = false
 	c.call.Globals(c.request.Principal, c.target.Account, c)
-	if d.Reason == policy.NoAllow && d.By.Kind != policy.Resource {
+	if d.Reason == policy.NoAllow && d.By.Kind != policy.Resource && !d.By.Kind.IsGuardrail() {
 		return d // the other account allows the access, and only the caller's own does not
 	}
 	return policy.Evaluate(&c.request)

@@ -1,0 +1,155 @@
+package policy
+
+import "strings"
+
+// Guardrails are the service control policies (SCPs) and resource control policies (RCPs) of the whole
+// organization. They only take permissions away. Values are shared and never modified.
+//
+// The rules are those of the AWS Organizations User Guide, "SCP evaluation" and "RCP evaluation".
+type Guardrails struct {
+	// Management is the management account. No SCP binds its principals, and no RCP its resources.
+	Management string
+	Root       Level
+	Accounts   map[string]Level
+}
+
+// Level has the guardrails that are attached to the root or to an account.
+type Level struct {
+	// SCPs must allow a request, and not deny it. Without any, the level allows everything.
+	SCPs []*Policy
+	// RCPs must not deny a request.
+	RCPs []*Policy
+	// Closed is set for an account whose keys and roles nobody can use.
+	Closed bool
+}
+
+// levels returns the levels above the principals and resources of an account. g may be nil.
+func (g *Guardrails) levels(account string) (all [2]Level) {
+	if g == nil || account == g.Management {
+		return all
+	}
+	return [2]Level{g.Root, g.Accounts[account]}
+}
+
+// IsClosed reports whether an account is closed. g may be nil.
+func (g *Guardrails) IsClosed(account string) bool { return g.levels(account)[1].Closed }
+
+// IsGuardrail reports whether policies of the kind belong to the organization.
+func (k Kind) IsGuardrail() bool { return k == ServiceControl || k == ResourceControl }
+
+// DeniesEverything returns a stand-in for a guardrail that cannot be read.
+func DeniesEverything(kind Kind, name string) *Policy {
+	return &Policy{Kind: kind, Name: name, Document: &Document{}, denies: []rule{{
+		from:      Source{Kind: kind, Policy: name},
+		actions:   []action{newAction("*")},
+		resources: []target{newTarget("*", false)},
+	}}}
+}
+
+// principalLevels returns the levels whose SCPs bind the principal. Services and web identities belong
+// to no account.
+func (e *evaluation) principalLevels() (none [2]Level) {
+	if e.principal.withoutIAMPolicies() {
+		return none
+	}
+	return e.principal.Guardrails.levels(e.principal.Account)
+}
+
+// resourceLevels returns the levels whose RCPs bind the request. Of keyward's services, only KMS and STS
+// support RCPs, and only for actions on a resource (AWS KMS Developer Guide, "Resource control policies
+// in AWS KMS").
+func (e *evaluation) resourceLevels() (none [2]Level) {
+	supported := hasPrefixFold(e.Action, "kms:") || hasPrefixFold(e.Action, "sts:")
+	if !supported || !strings.HasPrefix(e.Resource, "arn:") || e.Action == retireGrant || e.AWSManaged {
+		return none
+	}
+
+	if e.foreign {
+		return e.principal.Guardrails.levels(e.Account)
+	}
+	return e.principal.Guardrails.levels(e.principal.Account)
+}
+
+// guardrailDenial returns the refusal by an explicit deny in a guardrail, or by a closed account.
+func (e *evaluation) guardrailDenial() (_ Decision, denied bool) {
+	if e.principal.Guardrails == nil {
+		return Decision{}, false
+	}
+
+	if e.principal.Guardrails.IsClosed(e.Account) || e.principal.Guardrails.IsClosed(e.principal.Account) {
+		return e.refuse(ClosedAccount, Source{Kind: e.resourceKind()}), true
+	}
+
+	for _, level := range e.principalLevels() {
+		if by, denied := e.deniedByAny(level.SCPs); denied {
+			return e.refuse(ExplicitDeny, by), true
+		}
+	}
+	for _, level := range e.resourceLevels() {
+		if by, denied := e.deniedByAny(level.RCPs); denied {
+			return e.refuse(ExplicitDeny, by), true
+		}
+	}
+	return Decision{}, false
+}
+
+// withinSCPs reports whether an SCP allows the request at every level.
+func (e *evaluation) withinSCPs() bool {
+	if e.principal.Guardrails == nil {
+		return true
+	}
+
+	for _, level := range e.principalLevels() {
+		if _, allowed := e.allowed(level.SCPs); !allowed && len(level.SCPs) > 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// guardrailChecks returns the part of Checks for each level that has guardrails.
+func (e *evaluation) guardrailChecks() (all []Check) {
+	for _, level := range e.principalLevels() {
+		if len(level.SCPs) > 0 {
+			all = append(all, e.check(ServiceControl, true, level.SCPs...))
+		}
+	}
+	for _, level := range e.resourceLevels() {
+		if len(level.RCPs) > 0 {
+			all = append(all, e.check(ResourceControl, false, level.RCPs...))
+		}
+	}
+	return all
+}
+
+// checkSCP checks a statement. Since September 2025, SCPs have the whole language of identity policies
+// (AWS Organizations User Guide, "SCP syntax").
+func checkSCP(s *Statement, has func(string) bool) error {
+	if err := checkIdentity(s, has); err != nil {
+		return err
+	}
+
+	if !has("Resource") && !has("NotResource") {
+		s.Resources = []string{"*"}
+	}
+	return nil
+}
+
+// checkRCP checks a statement (AWS Organizations User Guide, "RCP syntax").
+func checkRCP(s *Statement, _ func(string) bool) error {
+	switch {
+	case s.Effect != Deny:
+		return malformed("The effect in a resource control policy must be Deny.")
+	case !s.Principals.Anyone || s.NotPrincipal:
+		return malformed(`Each statement of a resource control policy must have "Principal": "*".`)
+	case s.NotAction:
+		return malformed("A resource control policy cannot have NotAction.")
+	}
+
+	for _, a := range s.Actions {
+		if a == "*" {
+			return malformed(`A resource control policy must name the service of each action, as in "kms:*".`)
+		}
+	}
+	return nil
+}

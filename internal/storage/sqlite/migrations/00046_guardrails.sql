@@ -1,0 +1,24 @@
+-- +goose Up
+-- Service control policies and resource control policies (identity.ControlPolicy).
+CREATE TABLE org_policy (
+    id          TEXT PRIMARY KEY,
+    kind        TEXT NOT NULL,
+    name        TEXT NOT NULL,
+    description TEXT NOT NULL,
+    document    TEXT NOT NULL,
+    tags        TEXT NOT NULL,
+    proof       BLOB NOT NULL
+) STRICT;
+
+-- The organization's root, and those accounts that differ from the default (identity.Target).
+CREATE TABLE org_target (
+    id          TEXT    PRIMARY KEY,
+    scps        TEXT    NOT NULL,
+    rcps        TEXT    NOT NULL,
+    tags        TEXT    NOT NULL,
+    email       TEXT    NOT NULL,
+    access_role TEXT    NOT NULL,
+    closed_ms   INTEGER NOT NULL,
+    reopened_ms INTEGER NOT NULL,
+    proof       BLOB NOT NULL
+) STRICT;

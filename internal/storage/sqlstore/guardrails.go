@@ -1,0 +1,59 @@
+package sqlstore
+
+import (
+	"context"
+
+	"keyward/internal/services/identity"
+)
+
+// guardrailMigration added the tables of this file.
+const guardrailMigration = 46
+
+var controlPolicyTable = describe(layout{name: "org_policy", key: 1, since: guardrailMigration},
+	func(p *identity.ControlPolicy) []field {
+		return []field{
+			{"id", &p.ID}, {"kind", &p.Kind}, {"name", &p.Name}, {"description", &p.Description},
+			{"document", &p.Document}, {"tags", asJSON(&p.Tags)},
+		}
+	})
+
+var targetTable = describe(layout{name: "org_target", key: 1, since: guardrailMigration},
+	func(t *identity.Target) []field {
+		return []field{
+			{"id", &t.ID}, {"scps", asJSON(&t.SCPs)}, {"rcps", asJSON(&t.RCPs)}, {"tags", asJSON(&t.Tags)},
+			{"email", &t.Email}, {"access_role", &t.AccessRole},
+			{"closed_ms", asMillis(&t.Closed)}, {"reopened_ms", asMillis(&t.Reopened)},
+		}
+	})
+
+func (r identityReader) ControlPolicies(ctx context.Context) ([]*identity.ControlPolicy, error) {
+	return controlPolicyTable.by("", ` ORDER BY id`).all(ctx, r.q)
+}
+
+func (r identityReader) ControlPolicy(ctx context.Context, id string) (*identity.ControlPolicy, error) {
+	return controlPolicyTable.by("id", "").one(ctx, r.q, id)
+}
+
+func (r identityReader) Targets(ctx context.Context) ([]*identity.Target, error) {
+	return targetTable.by("", ` ORDER BY id`).all(ctx, r.q)
+}
+
+func (r identityReader) Target(ctx context.Context, id string) (*identity.Target, error) {
+	found, err := targetTable.by("id", "").all(ctx, r.q, id)
+	if err != nil || len(found) == 0 {
+		return identity.NewTarget(id), err
+	}
+	return found[0], nil
+}
+
+func (t identityTx) PutControlPolicy(p *identity.ControlPolicy) error {
+	return controlPolicyTable.put(t.transaction, p)
+}
+
+func (t identityTx) DeleteControlPolicy(id string) error {
+	return t.modify(`DELETE FROM org_policy WHERE id = ?`, id)
+}
+
+func (t identityTx) PutTarget(target *identity.Target) error {
+	return targetTable.put(t.transaction, target)
+}
