@@ -27,6 +27,7 @@ type adminCommand struct {
 
 	CreateAccount access.CreateAccount  `cmd:"" group:"accounts" help:"Create an account with an IAM user named \"admin\"."`
 	ListAccounts  access.ListAccounts   `cmd:"" group:"accounts" help:"List the accounts."`
+	ReopenAccount access.ReopenAccount  `cmd:"" group:"accounts" help:"Reopen a closed account."`
 	SignIn        access.SignInCommand  `cmd:"" group:"accounts" name:"sign-in" help:"Configure single sign-on with your identity provider."`
 	IssuerCA      access.IssuerCA       `cmd:"" group:"accounts" name:"issuer-ca" help:"Trust an identity provider's private CA."`
 	EnclaveRoots  access.EnclaveRoots   `cmd:"" group:"accounts" help:"Show or set the trusted root CAs for Nitro Enclaves."`

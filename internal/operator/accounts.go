@@ -29,6 +29,13 @@ func (s *PeopleService) createAccount(ctx context.Context, c *operation.Call, in
 	}, nil
 }
 
+// ReopenAccountInput names an account that the Organizations API has closed.
+type ReopenAccountInput struct{ AccountId *string }
+
+func (s *PeopleService) reopenAccount(ctx context.Context, c *operation.Call, in *ReopenAccountInput) (*operation.Void, error) {
+	return nil, s.ReopenAccount(ctx, c, *in.AccountId)
+}
+
 func (s *PeopleService) listAccounts(ctx context.Context, _ *operation.Call, in *ListAccountsInput) (*ListAccountsOutput, error) {
 	all, err := s.Identity.Accounts(ctx)
 	if err != nil {

@@ -112,6 +112,7 @@ type PeopleService struct {
 	Secrets     KnownSecrets
 	// OpenSealProof decrypts OpenAccountSessionInput.SealProof, and returns the account that it is for.
 	OpenSealProof func(ctx context.Context, sealed []byte) (account string, err error)
+	ReopenAccount func(ctx context.Context, c *operation.Call, account string) error
 	// reviews lets one review run at a time, because each can keep a processor busy for seconds.
 	reviews fair.Queue
 }
@@ -307,6 +308,7 @@ func (g *Groups) table() []operation.Row {
 	return []operation.Row{
 		operation.Write("CreateAccount", g.People.createAccount, "AccountId", "AccountName", "RootAccessKey"),
 		operation.Read("ListAccounts", g.People.listAccounts, "NextToken"),
+		operation.Write("ReopenAccount", g.People.reopenAccount, "AccountId"),
 		operation.Write("OpenAccountSession", g.People.openAccountSession, "AccountId"),
 		inAccount(needing(operation.Read("ListScopes", g.Doctor.listScopes, "KeyId", "CustomKeyStoreId"), scopeActions...)),
 		inAccount(operation.Read("ListSignInProviders", g.People.listSignInProviders).WithoutSignature()),

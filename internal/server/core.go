@@ -326,7 +326,7 @@ func (i *core) services() []operation.Service {
 }
 
 func (i *core) organizations() *organizations.Service {
-	return organizations.New(i.identity, i.data.Home.Account)
+	return organizations.New(i.identity, i.data.Home.Account, i.clock.Now)
 }
 
 func (i *core) tagging() *tagging.Service {
@@ -349,7 +349,7 @@ func (i *core) operator(people *sts.SignIn) operation.Service {
 		HSMs: operator.HSMService{Records: i.data.DB, Clusters: i.clusters, Stores: i.stores, HSMs: i.hsms, Machines: i.machines, Restored: i.keysRestored},
 		People: operator.PeopleService{
 			FirstRegion: i.data.Home.Region, Identity: i.identity, SignIn: people, Refusals: i.refusals, Secrets: secrets,
-			OpenSealProof: i.data.OpenSealProof,
+			OpenSealProof: i.data.OpenSealProof, ReopenAccount: i.organizations().Reopen,
 		},
 		Trail: operator.TrailService{
 			Trail: i.trail, SelfChecks: i.selfCheck, LastRestore: i.data.DescribeRestore,

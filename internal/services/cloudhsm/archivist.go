@@ -67,15 +67,33 @@ func (a *archivist) maintainBackups(ctx context.Context, found func(scope arn.Sc
 		horizon = time.Time{} // nothing expires: the repair of a corrupted record may need any backup
 	}
 	var failed error
+	removal := now.Truncate(time.Millisecond).UTC().Add(pendingDeletion)
 	for _, b := range expired(backups, clusters, horizon) {
-		failed = errors.Join(failed, a.updateBackup(ctx, b, func(b *Backup) error {
-			return b.enter(types.BackupStatePendingDeletion, now.Truncate(time.Millisecond).UTC().Add(pendingDeletion))
-		}))
+		failed = errors.Join(failed, a.ageBackup(ctx, b, horizon, types.BackupStatePendingDeletion, removal))
 	}
 	for _, b := range backups {
 		failed = errors.Join(failed, a.maintainBackup(ctx, b, now, horizon))
 	}
 	return failed
+}
+
+// ageBackup takes a backup one state closer to its deletion, unless its account is closed.
+func (a *archivist) ageBackup(
+	ctx context.Context, b *Backup, horizon time.Time, to types.BackupState, removal time.Time,
+) error {
+	var held bool
+	err := a.store.Change(ctx, nil, func(tx Tx) (err error) {
+		held, err = tx.HoldsDeletions(b.Scope.Account, horizon)
+		return err
+	})
+	if held || err != nil {
+		return err
+	}
+
+	if to == types.BackupStateDeleted {
+		defer a.wake() // to delete its contents
+	}
+	return a.updateBackup(ctx, b, func(b *Backup) error { return b.enter(to, removal) })
 }
 
 // updateBackup changes a backup's record. If the record has changed since b was read, it does nothing; the next run
@@ -108,9 +126,7 @@ func (a *archivist) maintainBackup(ctx context.Context, b *Backup, now, horizon 
 	case b.State == types.BackupStateCreateInProgress && b.Kind == Directory && !b.hasContents() && horizon.After(b.Created.Add(depositLife)):
 		return a.store.Change(ctx, nil, func(tx Tx) error { return forgetDeposit(tx, b) })
 	case b.State == types.BackupStatePendingDeletion && due:
-		err := a.updateBackup(ctx, b, func(b *Backup) error { return b.enter(types.BackupStateDeleted, now.Add(deletedRetention)) })
-		a.wake()
-		return err
+		return a.ageBackup(ctx, b, horizon, types.BackupStateDeleted, now.Add(deletedRetention))
 	case b.State == types.BackupStateDeleted:
 		if err := dropContents(ctx, a.store, b); err != nil || !due {
 			return err

@@ -208,6 +208,8 @@ type Tx interface {
 	Update(c *Cluster) error
 	// Delete removes a cluster. It returns fault.ErrConflict if the stored Version differs.
 	Delete(*Cluster) error
+	// HoldsDeletions reports whether an account is closed, or was reopened recently.
+	HoldsDeletions(account string, now time.Time) (bool, error)
 	// PendingRebuilds and SetPendingRebuilds hold the network interface IDs of DeferRebuild.
 	PendingRebuilds() ([]string, error)
 	SetPendingRebuilds(enis []string) error

@@ -49,6 +49,7 @@ var typesOfIDs = map[string]string{
 	"cluster": typesInARNs["cloudhsm:cluster"], "backup": typesInARNs["cloudhsm:backup"], "hsm": "AWS::CloudHSM::Hsm",
 	"vpc": typesInARNs["ec2:vpc"], "subnet": typesInARNs["ec2:subnet"], "acl": typesInARNs["ec2:network-acl"], "eni": typesInARNs["ec2:network-interface"],
 	"sg": typesInARNs["ec2:security-group"], "sgr": typesInARNs["ec2:security-group-rule"],
+	"p": "AWS::Organizations::Policy", "r": "AWS::Organizations::Root",
 }
 
 const keywardSource = "keyward.internal"
@@ -69,6 +70,9 @@ var targetMembers = map[string]map[string]string{
 	"ec2.amazonaws.com": {
 		"vpcId": byForm, "subnetId": byForm, "groupId": byForm, "securityGroupId": byForm, "securityGroupRuleId": byForm, "networkInterfaceId": byForm,
 		"networkAclId": byForm, "previousNetworkAclId": byForm, "resourceId": byForm,
+	},
+	"organizations.amazonaws.com": {
+		"accountId": "Keyward::Account", "policyId": byForm, "targetId": byForm, "resourceId": byForm, "rootId": byForm,
 	},
 	"signin.amazonaws.com": {"person": personType, "signInId": "Keyward::SignIn"},
 	keywardSource: {
@@ -152,6 +156,8 @@ func readTarget(kind, text string, scope arn.Scope) target {
 	switch _, address, isURL := strings.Cut(text, "://"); {
 	case kind == providerType && isURL:
 		t.name = address
+	case kind == byForm && arn.IsAccount(text):
+		t.kind = "Keyward::Account"
 	case kind == byForm && typesOfIDs[prefix] == "" && isID([]byte(text)):
 		t.kind = keyType
 	case kind == byForm:

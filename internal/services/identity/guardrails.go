@@ -75,6 +75,14 @@ func NewTarget(id string) *Target {
 	return &Target{ID: id, SCPs: []string{FullAWSAccess.ID}, RCPs: []string{RCPFullAWSAccess.ID}}
 }
 
+// ReopeningHold is the time that a reopened account has to cancel the deletions that became due meanwhile.
+const ReopeningHold = 7 * 24 * time.Hour
+
+// HoldsDeletions reports whether the account's keys and cluster backups must not be deleted.
+func (t *Target) HoldsDeletions(now time.Time) bool {
+	return !t.Closed.IsZero() || now.Before(t.Reopened.Add(ReopeningHold))
+}
+
 // Attached returns the list of IDs for a kind of policy.
 func (t *Target) Attached(kind policy.Kind) *[]string {
 	if kind == policy.ResourceControl {

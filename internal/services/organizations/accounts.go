@@ -275,7 +275,7 @@ func (s *Service) closeAccount(ctx context.Context, c *operation.Call, in *api.C
 			return errAlreadyClosed
 		}
 
-		m.target.Closed = s.identity.Now()
+		m.target.Closed = s.now()
 		c.Event.Share(m.ID, uuid.NewString)
 		return tx.PutTarget(m.target)
 	})
@@ -293,7 +293,7 @@ func (s *Service) Reopen(ctx context.Context, c *operation.Call, accountID strin
 		}
 
 		m.target.Closed = time.Time{}
-		m.target.Reopened = s.identity.Now()
+		m.target.Reopened = s.now()
 		c.Event.Share(m.ID, uuid.NewString)
 		return tx.PutTarget(m.target)
 	})

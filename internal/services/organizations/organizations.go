@@ -6,6 +6,7 @@ package organizations
 import (
 	"context"
 	"strings"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	api "github.com/aws/aws-sdk-go-v2/service/organizations"
@@ -19,11 +20,12 @@ import (
 type Service struct {
 	identity   *identity.Service
 	management string
+	now        func() time.Time
 }
 
-// New returns the Service of an installation with a management account.
-func New(records *identity.Service, management string) *Service {
-	return &Service{identity: records, management: management}
+// New returns the Service of an installation. now is the clock by which keys are deleted.
+func New(records *identity.Service, management string, now func() time.Time) *Service {
+	return &Service{identity: records, management: management, now: now}
 }
 
 // API lists the operations.

@@ -2,6 +2,7 @@ package sqlstore
 
 import (
 	"context"
+	"time"
 
 	"keyward/internal/services/identity"
 )
@@ -56,4 +57,13 @@ func (t identityTx) DeleteControlPolicy(id string) error {
 
 func (t identityTx) PutTarget(target *identity.Target) error {
 	return targetTable.put(t.transaction, target)
+}
+
+// holdingAccounts keeps the deletions that HoldsDeletions would reject from displacing other due work.
+const holdingAccounts = `SELECT id FROM org_target WHERE closed_ms > 0 OR reopened_ms > ?`
+
+// HoldsDeletions implements keys.Tx and cloudhsm.Tx.
+func (t transaction) HoldsDeletions(account string, now time.Time) (bool, error) {
+	found, err := targetTable.by("id", "").all(t.ctx, t, account)
+	return len(found) > 0 && found[0].HoldsDeletions(now), err
 }

@@ -11,6 +11,7 @@ import (
 	"keyward/internal/api/audit"
 	"keyward/internal/base/arn"
 	"keyward/internal/base/fault"
+	"keyward/internal/services/identity"
 	"keyward/internal/services/kms/keys"
 )
 
@@ -147,7 +148,9 @@ func (s *kmsStore) WithID(ctx context.Context, id string) ([]*keys.Key, error) {
 }
 
 func (s *kmsStore) Due(ctx context.Context, now time.Time, limit int) ([]*keys.Key, error) {
-	return keyTable.by("", ` AND due_ms > 0 AND due_ms <= ? ORDER BY due_ms LIMIT ?`).page(ctx, s.db.read, limit, millis(now))
+	const due = ` AND due_ms > 0 AND due_ms <= ? AND NOT (deletion_ms > 0 AND account IN (` + holdingAccounts + `))
+		ORDER BY due_ms LIMIT ?`
+	return keyTable.by("", due).page(ctx, s.db.read, limit, millis(now), millis(now.Add(-identity.ReopeningHold)))
 }
 
 // Condition implements keys.Store.

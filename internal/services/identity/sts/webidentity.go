@@ -62,6 +62,10 @@ func (s sessions) assumeWithClaims(
 	if err != nil {
 		return nil, err
 	}
+	// People sign in only to the management account, which has no guardrails.
+	if claims.guardrails, err = s.Guardrails(ctx); err != nil {
+		return nil, err
+	}
 	if err := claims.admit(c, role, p, &facts); err != nil {
 		return nil, err
 	}
@@ -117,6 +121,7 @@ func identifyCaller(c *operation.Call, p *identity.Provider, claims *claims) {
 // trustedBy reports whether the token may open a session of a role. Only the trust policy decides, because the caller has no policies.
 func (c *claims) trustedBy(call *operation.Call, role *identity.Entity, p *identity.Provider, facts *identity.SessionFacts) (bool, error) {
 	caller := &policy.Principal{Caller: call.Caller, Context: map[string][]string{"aws:federatedprovider": {facts.Provider}}}
+	caller.Guardrails = c.guardrails
 	for key, values := range facts.Claims {
 		caller.Context[strings.ToLower(key)] = values
 	}
@@ -130,9 +135,10 @@ func (c *claims) trustedBy(call *operation.Call, role *identity.Entity, p *ident
 // claims contains the verified claims of a token, and the values that keyward derives from them.
 type claims struct {
 	*oidc.Claims
-	audience string // the provider's client ID that the token was issued for
-	session  assertions
-	person   *signin.Person // nil unless the token is one of a sign-in
+	audience   string // the provider's client ID that the token was issued for
+	session    assertions
+	guardrails *policy.Guardrails
+	person     *signin.Person // nil unless the token is one of a sign-in
 
 	// Reasons of a refusal, which only the log shows.
 	denied *policy.Request // by the trust policy

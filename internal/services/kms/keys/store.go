@@ -138,6 +138,8 @@ type Tx interface {
 	Replaces(kind, ref string) error
 	// NoteKnownSecret records that the installation has had a secret that people know since then. An earlier record stays.
 	NoteKnownSecret(since time.Time) error
+	// HoldsDeletions reports whether an account is closed, or was reopened recently.
+	HoldsDeletions(account string, now time.Time) (bool, error)
 	// UpgradeFinished reports whether the nodes of older releases are shut out for good.
 	UpgradeFinished() (bool, error)
 	// AddEvent stores another event in addition to the one passed to Change.

@@ -1,6 +1,7 @@
 package life
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -113,7 +114,7 @@ func (s *Service) addBackingKeys(e *audit.Event, k *keys.Key) {
 
 // delete deletes a key unless its deletion was canceled in the meantime. If the key was the last replica, the waiting
 // period of its primary starts.
-func (s *Service) delete(ctx context.Context, k *keys.Key) error {
+func (s *Service) delete(ctx context.Context, k *keys.Key, horizon time.Time) error {
 	aliases, err := s.Store.Aliases(ctx, k.Scope, k.ID, "", keys.AllAliases)
 	if err != nil {
 		return fmt.Errorf("kms: listing aliases of %s: %w", k.ARN(), err)
@@ -137,6 +138,9 @@ func (s *Service) delete(ctx context.Context, k *keys.Key) error {
 		current := keys.MemberIn(family, k)
 		if current == nil || !isDue(current.DeletionDate, s.Now()) {
 			return errNotDue
+		}
+		if held, err := tx.HoldsDeletions(k.Scope.Account, horizon); held || err != nil {
+			return cmp.Or(err, errHeld)
 		}
 		if err := tx.DeleteKey(current); err != nil {
 			return err

@@ -114,7 +114,7 @@ func (s *Service) runDue(ctx context.Context, k *keys.Key, horizon time.Time) er
 	now := s.Now()
 	switch gone := expiredMaterial(k, horizon); {
 	case isDue(k.DeletionDate, horizon):
-		return s.delete(ctx, k)
+		return s.delete(ctx, k, horizon)
 	case isDue(k.Settles, now):
 		return s.endTransient(ctx, k)
 	case gone != nil:
