@@ -27,8 +27,14 @@ type recordName struct {
 	name    string // in lower case
 }
 
+// Source is a Reader that also has the guardrails, such as a Service.
+type Source interface {
+	Reader
+	Guardrails(ctx context.Context) (*policy.Guardrails, error)
+}
+
 // NewSnapshot reads the users, groups and roles of an account.
-func NewSnapshot(ctx context.Context, r *Service, account string) (s *Snapshot, err error) {
+func NewSnapshot(ctx context.Context, r Source, account string) (s *Snapshot, err error) {
 	s = &Snapshot{Reader: r, Of: map[Kind][]*Entity{}, byName: map[recordName]*Entity{}, byID: map[string]*Entity{}, policies: map[recordName]*ManagedPolicy{}}
 	for _, kind := range []Kind{User, Group, Role} {
 		if s.Of[kind], err = r.Entities(ctx, account, kind); err != nil {

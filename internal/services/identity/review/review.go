@@ -19,7 +19,7 @@ type Review struct {
 }
 
 // New reads the entities of the caller's account.
-func New(ctx context.Context, from *identity.Service, c *operation.Call) (*Review, error) {
+func New(ctx context.Context, from identity.Source, c *operation.Call) (*Review, error) {
 	records, err := identity.NewSnapshot(ctx, from, c.Scope.Account)
 	return &Review{c, records}, err
 }

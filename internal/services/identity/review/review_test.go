@@ -12,6 +12,7 @@ import (
 
 	"keyward/internal/api/audit"
 	"keyward/internal/api/operation"
+	"keyward/internal/api/policy"
 	"keyward/internal/base/arn"
 	"keyward/internal/services/identity"
 	"keyward/internal/services/identity/identitytest"
@@ -212,3 +213,5 @@ func TestTrusted(t *testing.T) {
 		}
 	}
 }
+
+func (*large) Guardrails(context.Context) (*policy.Guardrails, error) { return nil, nil }
