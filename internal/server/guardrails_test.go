@@ -14,6 +14,7 @@ import (
 
 	"keyward/internal/api/operatorclient"
 	"keyward/internal/base/arn"
+	"keyward/internal/installation/horizon"
 	"keyward/internal/keywardtest/must"
 	"keyward/internal/operator"
 )
@@ -186,7 +187,7 @@ func TestClosedAccountLosesNothing(t *testing.T) {
 	doomed := must.Get(p.stranger.CreateKey(ctx, nil)).KeyMetadata.KeyId
 	must.Get(p.stranger.ScheduleKeyDeletion(ctx, &kms.ScheduleKeyDeletionInput{KeyId: doomed}))
 	exists := func(after time.Duration) bool {
-		rehearsal := p.operators.Common.Clock
+		rehearsal := horizon.RehearsalClock{Clock: p.clock, Horizon: p.horizon, Allowed: true}
 		must.Do(t, rehearsal.Advance(ctx, p.data.Event("AdvanceClock"), after))
 		must.Do(t, p.standalone.keys.Life.CatchUp(ctx))
 
