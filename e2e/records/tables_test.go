@@ -47,6 +47,8 @@ var corruptions = map[string]string{
 	"kms_grant":             shiftDate,
 	"kms_key":               `backing_key_id = 'ff' || backing_key_id WHERE id IN (SELECT key_id FROM kms_alias)`,
 	"kms_test_ciphertext":   `ciphertext = 'null'`,
+	"org_policy":            `description = 'edited'`,
+	"org_target":            `email = 'edited'`,
 	"session":               shiftDate,
 	"setting":               `proof = value WHERE name = 'backup files'`,
 	"sign_in":               `role_id = 'edited'`,
@@ -154,6 +156,8 @@ func (s *site) fillTables(key *string) {
 	// Through the API, most of these rows would be short-lived, or need another server.
 	const ofKey = ` FROM kms_key WHERE id = $1`
 	s.edit(`INSERT INTO account (id, name, created_ms) VALUES ('444455556666', 'other', 1)`)
+	s.edit(`INSERT INTO org_policy VALUES ('p-12345678', 'service control', 'n', '', '{}', '[]', $1)`, []byte("x"))
+	s.edit(`INSERT INTO org_target VALUES ('444455556666', '["p-FullAWSAccess"]', '[]', '[]', '', '', 0, 0, $1)`, []byte("x"))
 	s.edit(`INSERT INTO iam_revocation (account, name, target, person, created_ms, until_ms, barred)
 		VALUES ('111122223333', 'n', 't', 'p', 1, 9000000000000, 0)`)
 	s.edit(`INSERT INTO session (id, account, principal_id, sealed_secret, token_hash, created_ms, expires_ms, facts)

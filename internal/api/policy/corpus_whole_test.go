@@ -73,6 +73,9 @@ func wanted() map[string]bool {
 		all[string(r)] = true
 	}
 	for kind := range words {
+		if kind.IsGuardrail() { // TestGuardrails has their cases
+			continue
+		}
 		all[string(kind)+" denies explicitly"], all[string(kind)+" does not allow"] = true, true
 	}
 	for _, what := range []string{"another account is allowed", "another account is denied", "through a grant", "through a statement"} {

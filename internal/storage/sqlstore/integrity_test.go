@@ -140,6 +140,8 @@ func TestUndecodableRows(t *testing.T) {
 		"kms_grant":            `terms = 'z'`,
 		"kms_key":              `details = 'z'`,
 		"kms_test_ciphertext":  `ciphertext = 'z'`,
+		"org_policy":           `tags = 'z'`,
+		"org_target":           `scps = 'z'`,
 		"session":              `facts = 'z'`,
 		"setting":              `value = x'7a' WHERE name = 'clock.offset'`,
 		"sign_in":              `holder = 'z'`,

@@ -102,6 +102,7 @@ func (p *proving) fill(ctx context.Context) {
 			tx.InsertPolicy(&identity.ManagedPolicy{Account: "a", Name: "p", ID: "p"}),
 			tx.InsertProvider(&identity.Provider{Account: "a", URL: "u", Confined: true, SealedSecret: sealed}),
 			tx.InsertInstanceProfile(&identity.InstanceProfile{Account: "a", Name: "i", ID: "i"}),
+			tx.PutControlPolicy(&identity.ControlPolicy{ID: "p"}), tx.PutTarget(identity.NewTarget("a")),
 			tx.InsertAccessKey(&identity.AccessKey{AccessKeyID: "k", Account: "a", Status: identity.Active, SealedSecret: sealed}),
 			tx.InsertSession(&identity.Session{AccessKeyID: "s", SealedSecret: sealed}), tx.PutSignIn(&identity.SignIn{ID: "s", Sealed: sealed}),
 			tx.PutRevocation(&identity.Revocation{Account: "a", Name: "n"}))
@@ -178,6 +179,8 @@ func (p *proving) readers(ctx context.Context) map[string]func() bool {
 		"iam_policy":           func() bool { return found(people.Policies(ctx, "a")) },
 		"iam_provider":         func() bool { return found(people.Providers(ctx, "a")) },
 		"iam_instance_profile": func() bool { return found(people.InstanceProfiles(ctx, "a")) },
+		"org_policy":           func() bool { return found(people.ControlPolicies(ctx)) },
+		"org_target":           func() bool { return found(people.Targets(ctx)) },
 		"iam_revocation":       func() bool { return found(people.Revocations(ctx, "a", "n")) },
 		"access_key":           func() bool { return found(p.AllAccessKeys(ctx)) },
 		"session":              func() bool { s, _ := people.Session(ctx, "s"); return s != nil },
