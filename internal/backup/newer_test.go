@@ -2,6 +2,7 @@ package backup
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,6 +16,7 @@ import (
 
 	"keyward/internal/base/rootkey"
 	"keyward/internal/installation"
+	"keyward/internal/keywardtest"
 	"keyward/internal/keywardtest/must"
 	"keyward/internal/operator"
 )
@@ -233,5 +235,24 @@ func TestUsageIsTrackedFromTheRestore(t *testing.T) {
 	if last.TrackingStartDate.Before(began) || counts.CountedSince.Before(began) {
 		t.Errorf("restored at %v, but tracked since %v and counted since %v",
 			began, last.TrackingStartDate, counts.CountedSince)
+	}
+}
+
+func TestRestoreKeepsGuardrails(t *testing.T) {
+	t.Parallel()
+	const account = "444455556666"
+	s := startSite(t)
+	team := keywardtest.CreateTeam(t, s.client, account)
+
+	older := s.backUp()
+	keywardtest.AttachGuardrail(t, s.client, account, keywardtest.Freeze)
+	r := s.inPlace(s.backUp())
+	wantStop(t, s.inPlace(older), account)
+
+	must.Value(Restore(t.Context(), r))(t)
+	restored := s.startRestored(r).client
+	restored.Credentials = team.Credentials
+	if _, err := iam.NewFromConfig(restored).ListUsers(t.Context(), nil); !strings.Contains(fmt.Sprint(err), "AccessDenied") {
+		t.Errorf("after the restore, a frozen team got %v", err)
 	}
 }

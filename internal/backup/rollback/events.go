@@ -18,7 +18,8 @@ var revokingEvents = strings.Fields(`
 	PutUserPolicy PutGroupPolicy PutRolePolicy CreatePolicyVersion SetDefaultPolicyVersion
 	PutUserPermissionsBoundary PutRolePermissionsBoundary
 	DeleteOpenIDConnectProvider RemoveClientIDFromOpenIDConnectProvider UpdateOpenIDConnectProviderThumbprint
-	RevokeSessions DeleteSignInClient PutIssuerAuthorities PutEnclaveRoots ReplaceSecrets`)
+	RevokeSessions DeleteSignInClient PutIssuerAuthorities PutEnclaveRoots ReplaceSecrets
+	AttachPolicy DetachPolicy UpdatePolicy CloseAccount`)
 
 // RevocationsInLog stands in for Revocations if only the audit log has survived. It takes the events
 // since about the time of the backup. They do not show the earlier state, so some of the results may

@@ -18,6 +18,9 @@ type judge struct {
 	byID   map[string]*sqlstore.Resource // identities
 	groups map[string]*sqlstore.Resource // see groupKey
 
+	guardrails map[string]string // their newest documents, by ID
+	attached   map[string]bool   // the IDs of the guardrails that the other data enforces
+
 	// documents are the backup's distinct policies, in lower case.
 	documents map[string]bool
 	mentioned map[string]bool // results of mentions
@@ -31,6 +34,7 @@ func newJudge(before, after []sqlstore.Resource) *judge {
 		documents: make(map[string]bool),
 		mentioned: make(map[string]bool),
 	}
+	j.addGuardrails(before, after)
 
 	for _, r := range before {
 		for _, part := range []string{"policy", "inline policies", "role settings", "versions"} {

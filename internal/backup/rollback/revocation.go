@@ -98,11 +98,15 @@ func (j *judge) changes(d Difference) []string {
 		return personChanges(before, after)
 	case kind == sqlstore.ReplacementResource:
 		return when(replacements(after) > replacements(before), "replaced")
+	case kind == sqlstore.TargetResource:
+		return j.targetChanges(before, after)
 	case before == nil:
 		return nil
 	}
 
 	switch before.Kind {
+	case sqlstore.GuardrailResource:
+		return j.guardrailChanges(before, after)
 	case sqlstore.KeyResource:
 		return j.keyChanges(before, after)
 	case sqlstore.IdentityResource:

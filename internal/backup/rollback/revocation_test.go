@@ -76,6 +76,14 @@ func TestRevocations(t *testing.T) {
 	byAlias := managed(allow + ` ,"Condition":{"StringEquals":{"kms:RequestAlias":"alias/a"}}`)[0]
 	tagged, untagged := key("Enabled", "tags", `[["team","a"]]`), key("Enabled", "tags", `[]`)
 
+	team := func(state, scps, statement string) resources {
+		return resources{
+			resource(sqlstore.TargetResource, "account 1", state, sqlstore.SCPsPart, scps, sqlstore.RCPsPart, "[]"),
+			resource(sqlstore.GuardrailResource, "p-1", "", "policy", document(statement)),
+		}
+	}
+	const full, guarded, narrowDeny = `["p-FullAWSAccess"]`, `["p-FullAWSAccess","p-1"]`, `Deny "kms:Sign"`
+
 	renamed, recreated := user(), user()
 	renamed[0].Name += "e"
 	recreated[0].Parts[0].Value = "AIDA2"
@@ -123,6 +131,15 @@ func TestRevocations(t *testing.T) {
 		"trust widened":       {trust(`"111122223333"`), trust(`["111122223333","444455556666"]`), 0},
 		"policy restricted":   {managed(allow), managed(`Allow "kms:Encrypt"`), 1},
 		"policy widened":      {managed(`Allow "kms:Encrypt"`), managed(allow), 0},
+
+		"account closed":       {nil, team("closed", full, deny), 1},
+		"account reopened":     {team("closed", full, deny), team("open", full, deny), 0},
+		"first guardrail":      {nil, team("open", guarded, deny), 1},
+		"guardrail detached":   {team("open", guarded, deny), team("open", full, deny), 0},
+		"guardrail tightened":  {team("open", guarded, narrowDeny), team("open", guarded, deny), 1},
+		"guardrail loosened":   {team("open", guarded, deny), team("open", guarded, narrowDeny), 0},
+		"unused one tightened": {team("open", full, narrowDeny), team("open", full, deny), 0},
+		"allowlist enforced":   {team("open", guarded, allow), team("open", `["p-1"]`, allow), 1},
 
 		"provider deleted":       {provider(`["a"]`), nil, 1},
 		"client ID removed":      {provider(`["a","b"]`), provider(`["b"]`), 1},

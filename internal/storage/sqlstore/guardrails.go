@@ -67,3 +67,18 @@ func (t transaction) HoldsDeletions(account string, now time.Time) (bool, error)
 	found, err := targetTable.by("id", "").all(t.ctx, t, account)
 	return len(found) > 0 && found[0].HoldsDeletions(now), err
 }
+
+// The state and the parts of a TargetResource.
+const (
+	ClosedState = "closed"
+	SCPsPart    = "service control policies"
+	RCPsPart    = "resource control policies"
+)
+
+var guardrailKinds = []resourceKind{
+	{GuardrailResource, `SELECT id, name, '', 0, 0, document FROM org_policy`, []string{"policy"}},
+	{TargetResource, `SELECT CASE WHEN id = 'root' THEN id ELSE 'account ' || id END,
+		coalesce((SELECT a.name FROM account a WHERE a.id = t.id), ''),
+		CASE WHEN closed_ms > 0 THEN '` + ClosedState + `' ELSE 'open' END, 0, 0, scps, rcps
+		FROM org_target t`, []string{SCPsPart, RCPsPart}},
+}

@@ -55,6 +55,8 @@ const (
 	IssuerCAResource     = "issuer CA"
 	EnclaveRootsResource = "enclave roots"
 	ReplacementResource  = "secrets"
+	GuardrailResource    = "guardrail"
+	TargetResource       = "organization" // its root, or one of its accounts
 )
 
 // MaterialPart is the name of the Part that identifies a KMS key's current key material.
@@ -128,6 +130,9 @@ func (db *DB) Resources(ctx context.Context) (all []Resource, err error) {
 	}
 	if schema >= db.dialect.Issuers {
 		kinds = append(kinds, issuerKind)
+	}
+	if schema >= guardrailMigration {
+		kinds = append(kinds, guardrailKinds...)
 	}
 	return db.resourcesOf(ctx, kinds)
 }
