@@ -32,6 +32,7 @@ func (f *File) check() (found []Mistake) {
 		found = append(found, f.checkPolicy(u.line("policy"), u.Policy, maxUserPolicy, policy.Identity)...)
 	}
 	found = append(found, f.checkRoles(seen)...)
+	found = append(found, f.checkGuardrails(seen)...)
 	for _, s := range f.KeyStores {
 		if s.wrong {
 			continue

@@ -1,4 +1,4 @@
-// Package seed creates the keys, aliases, users, roles and key stores that a file describes. It calls the APIs of an installation like any
+// Package seed creates the keys, aliases, users, roles, key stores and guardrails that a file describes. It calls the APIs of an installation like any
 // other client, so the same rules apply and the audit trail has every change.
 //
 // Parse finds the mistakes in the file. Seeder.Check finds conflicts with the installation. Apply changes only differences, so it can be
@@ -29,6 +29,8 @@ type File struct {
 	Roles     []Role     `seed:"roles,empty" help:"IAM roles to create in the management account"`
 	KeyStores []KeyStore `seed:"keyStores,empty" help:"custom key stores, each with its own cluster of HSMs"`
 	Keys      []Key      `seed:"keys,empty" help:"KMS keys"`
+
+	Guardrails []Guardrail `seed:"guardrails,empty" help:"service and resource control policies for all accounts; only with --dev do they bind the management account"`
 
 	warnings []Mistake // about valid parts that may have an unintended effect
 }

@@ -214,6 +214,8 @@ func (i *core) openIdentity() {
 		FirstAccount:   func() string { return i.data.Home.Account },
 		DevAccessKeyID: i.common.DevAccessKeyID,
 		FromWebsite:    i.fromWebsite,
+
+		GuardsFirstAccount: i.common.Dev,
 	})
 	i.background(i.work.WhileOpen(func(ctx context.Context) {
 		i.identity.Run(ctx, func(err error) { i.common.Log.Error("storing the last uses of access keys failed", "error", err) })

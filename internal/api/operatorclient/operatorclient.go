@@ -27,7 +27,8 @@ const maxReply = 8 << 20
 
 // Client calls one installation. It may be used concurrently.
 type Client struct {
-	config aws.Config
+	config              aws.Config
+	signingName, target string
 }
 
 // New makes a Client from the endpoint, Region, credentials and HTTP client of c. Without credentials, its calls have no signature.
@@ -35,7 +36,13 @@ func New(c aws.Config) *Client {
 	if c.HTTPClient == nil {
 		c.HTTPClient = awshttp.NewBuildableClient()
 	}
-	return &Client{c}
+	return &Client{c, SigningName, Target}
+}
+
+// NewForOrganizations is like New, for the Organizations API. Unlike the SDK's client, it reaches
+// keyward's own organization even if the server forwards that API to an emulator.
+func NewForOrganizations(c aws.Config) *Client {
+	return &Client{New(c).config, "organizations", "AWSOrganizationsV20161128"}
 }
 
 // Call performs an operation, such as "ListAccounts", with an input and into an output of package operator. out is nil for
@@ -64,9 +71,9 @@ func (c *Client) send(ctx context.Context, operation string, in any) ([]byte, *h
 	}
 	return signedhttp.Send(ctx, c.config, signedhttp.Request{
 		URL:         aws.ToString(c.config.BaseEndpoint),
-		SigningName: SigningName,
+		SigningName: c.signingName,
 		ContentType: "application/x-amz-json-1.1",
-		Target:      Target + "." + operation,
+		Target:      c.target + "." + operation,
 		Body:        body,
 		MaxResponse: maxReply,
 	})

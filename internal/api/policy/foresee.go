@@ -78,6 +78,6 @@ var AllowsEverything = &Policy{Kind: Identity, Document: &Document{}, allows: []
 func (p *Principal) StandIn() *Principal {
 	return &Principal{
 		Caller: p.Caller, RoleARN: p.RoleARN, RoleID: p.RoleID,
-		Organization: p.Organization, Guardrails: p.Guardrails, Identity: []*Policy{AllowsEverything},
+		Organization: p.Organization, Guardrails: p.Guardrails.OnResources(), Identity: []*Policy{AllowsEverything},
 	}
 }

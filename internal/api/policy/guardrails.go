@@ -9,8 +9,25 @@ import "strings"
 type Guardrails struct {
 	// Management is the management account. No SCP binds its principals, and no RCP its resources.
 	Management string
-	Root       Level
-	Accounts   map[string]Level
+	// BindsManagement makes an exception for the guardrails that are attached directly to that account,
+	// because the applications under test run there. At AWS, they have no effect.
+	BindsManagement bool
+
+	Root     Level
+	Accounts map[string]Level
+
+	onlyResources bool // see OnResources
+}
+
+// OnResources returns the guardrails that bind a request whoever makes it. g may be nil.
+func (g *Guardrails) OnResources() *Guardrails {
+	if g == nil {
+		return nil
+	}
+
+	some := *g
+	some.onlyResources = true
+	return &some
 }
 
 // Level has the guardrails that are attached to the root or to an account.
@@ -25,10 +42,16 @@ type Level struct {
 
 // levels returns the levels above the principals and resources of an account. g may be nil.
 func (g *Guardrails) levels(account string) (all [2]Level) {
-	if g == nil || account == g.Management {
+	switch {
+	case g == nil:
+		return all
+	case account != g.Management:
+		return [2]Level{g.Root, g.Accounts[account]}
+	case g.BindsManagement:
+		return [2]Level{1: g.Accounts[account]}
+	default:
 		return all
 	}
-	return [2]Level{g.Root, g.Accounts[account]}
 }
 
 // IsClosed reports whether an account is closed. g may be nil.
@@ -49,10 +72,17 @@ func DeniesEverything(kind Kind, name string) *Policy {
 // principalLevels returns the levels whose SCPs bind the principal. Services and web identities belong
 // to no account.
 func (e *evaluation) principalLevels() (none [2]Level) {
-	if e.principal.withoutIAMPolicies() {
+	g := e.principal.Guardrails
+	if g == nil || g.onlyResources || e.principal.withoutIAMPolicies() {
 		return none
 	}
-	return e.principal.Guardrails.levels(e.principal.Account)
+
+	// With BindsManagement, testers must still be able to move the clock, and to detach a guardrail.
+	isOperator := e.principal.Account == g.Management
+	if isOperator && (hasPrefixFold(e.Action, "keyward:") || hasPrefixFold(e.Action, "organizations:")) {
+		return none
+	}
+	return g.levels(e.principal.Account)
 }
 
 // resourceLevels returns the levels whose RCPs bind the request. Of keyward's services, only KMS and STS
@@ -76,7 +106,7 @@ func (e *evaluation) guardrailDenial() (_ Decision, denied bool) {
 		return Decision{}, false
 	}
 
-	if e.principal.Guardrails.IsClosed(e.Account) || e.principal.Guardrails.IsClosed(e.principal.Account) {
+	if e.principal.Guardrails.IsClosed(e.Account) || e.principalLevels()[1].Closed {
 		return e.refuse(ClosedAccount, Source{Kind: e.resourceKind()}), true
 	}
 

@@ -83,6 +83,17 @@ func (t *Target) HoldsDeletions(now time.Time) bool {
 	return !t.Closed.IsZero() || now.Before(t.Reopened.Add(ReopeningHold))
 }
 
+// DeletionTime returns when a deletion that is due at a time can happen, or zero if the account is closed.
+func (t *Target) DeletionTime(due time.Time) time.Time {
+	if due.IsZero() || !t.Closed.IsZero() {
+		return time.Time{}
+	}
+	if resumes := t.Reopened.Add(ReopeningHold); resumes.After(due) {
+		return resumes
+	}
+	return due
+}
+
 // Attached returns the list of IDs for a kind of policy.
 func (t *Target) Attached(kind policy.Kind) *[]string {
 	if kind == policy.ResourceControl {
@@ -155,6 +166,7 @@ func (s *Service) readGuardrails(ctx context.Context, from Reader) (_ *policy.Gu
 		stored:       map[string]*ControlPolicy{FullAWSAccess.ID: FullAWSAccess},
 		compiled:     make(map[string]*policy.Policy),
 	}
+	b.BindsManagement = s.config.GuardsFirstAccount
 	if s.config.FirstAccount != nil {
 		b.Management = s.config.FirstAccount()
 	}

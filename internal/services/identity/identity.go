@@ -38,6 +38,8 @@ type Config struct {
 	FromWebsite func(*sigv4.Request) bool
 	// AbsentAccounts lets trust policies name principals of accounts that do not exist. Only installations for tests may set it.
 	AbsentAccounts bool
+	// GuardsFirstAccount sets policy.Guardrails.BindsManagement. Only installations for tests may set it.
+	GuardsFirstAccount bool
 }
 
 // Service authenticates requests, and reads and changes records. It may be used concurrently.
