@@ -29,6 +29,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 
+	"keyward/internal/base/arn"
 	"keyward/internal/keywardtest/must"
 )
 
@@ -91,12 +92,13 @@ func newCompany(b *testing.B, admin aws.Config) (c company) {
 	sessions := sts.NewFromConfig(admin, func(o *sts.Options) {
 		o.Credentials = credentials.NewStaticCredentialsProvider(*access.AccessKeyId, *access.SecretAccessKey, "")
 	})
+	owner := must.Get(arn.Parse(*deployer.Arn))
 	var roles []*string
 	for n := range companyCallers {
 		name := contextOf(n)["service"]
 		trust := `{"Version":"2012-10-17","Statement":{"Effect":"Allow","Principal":{"AWS":"` + *deployer.Arn + `"},"Action":"sts:AssumeRole"}}`
 		policy := `{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":["kms:Encrypt","kms:Decrypt","kms:GenerateDataKey*"],` +
-			`"Resource":"arn:aws:kms:us-east-1:` + account + `:key/*","Condition":{"StringEquals":{"kms:EncryptionContext:service":"` + name + `"}}}}`
+			`"Resource":"arn:aws:kms:us-east-1:` + owner.Account + `:key/*","Condition":{"StringEquals":{"kms:EncryptionContext:service":"` + name + `"}}}}`
 		role := must.Get(users.CreateRole(ctx, &iam.CreateRoleInput{RoleName: &name, AssumeRolePolicyDocument: &trust})).Role.Arn
 		must.Get(users.PutRolePolicy(ctx, &iam.PutRolePolicyInput{RoleName: &name, PolicyName: aws.String("keys"), PolicyDocument: &policy}))
 		session := stscreds.NewAssumeRoleProvider(sessions, *role, func(o *stscreds.AssumeRoleOptions) { o.Duration = time.Hour })

@@ -48,9 +48,9 @@ type meter struct {
 }
 
 // compareCosts reports the CPU time of a call at the sites and at a bare server. An iteration is one round.
-func (r *realistic) compareCosts(b *testing.B, sites []*site) {
+func (r *realistic) compareCosts(b *testing.B, sites []*site, like *site) {
 	var meters []*meter
-	for _, s := range append(slices.Clip(sites), r.startBare(b, sites[0])) {
+	for _, s := range append(slices.Clip(sites), r.startBare(b, like)) {
 		meters = append(meters, &meter{site: s})
 	}
 	runRound(b, meters) // fills caches and journals, and makes the key for digests

@@ -41,7 +41,8 @@ func BenchmarkRealistic(b *testing.B) {
 				other.name += ", " + filepath.Base(binary)
 				sites = append(sites, other)
 			}
-			b.Run("cost", func(b *testing.B) { r.compareCosts(b, sites) })
+			b.Run("cost", func(b *testing.B) { r.compareCosts(b, sites, sites[0]) })
+			b.Run("guardrails", func(b *testing.B) { r.compareGuardrails(b, kind, sites[0]) })
 			for _, connections := range []int{1, 16} {
 				b.Run(fmt.Sprintf("%d-connections", connections), func(b *testing.B) { r.compareLatencies(b, sites, connections) })
 			}
@@ -75,6 +76,12 @@ type site struct {
 
 // start starts a program, or else this version.
 func (r *realistic) start(b *testing.B, kind, binary string) *site {
+	s := r.startEmpty(b, kind, binary)
+	s.company = newCompany(b, *s.admin)
+	return s
+}
+
+func (r *realistic) startEmpty(b *testing.B, kind, binary string) *site {
 	s, pair := &site{realistic: r, name: kind}, filepath.Join(r.dir, pairFile)
 	options := keywardtest.Options{Binary: binary, Args: []string{"--tls-cert", pair, "--tls-key", pair}}
 	var i *keywardtest.Installation
@@ -91,7 +98,6 @@ func (r *realistic) start(b *testing.B, kind, binary string) *site {
 	b.Cleanup(func() { _ = s.db.Close() }) // only read
 	s.address, s.pids, s.admin = strings.TrimPrefix(i.Endpoint, "https://"), processes(i), new(i.Config())
 	s.admin.HTTPClient = r.client
-	s.company = newCompany(b, *s.admin)
 	return s
 }
 

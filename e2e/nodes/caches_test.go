@@ -128,6 +128,7 @@ func permissions(t *testing.T, at *keywardtest.Installation) []permission {
 			return err
 		}, encrypt(t, own, key)},
 		w.grant(), w.keyPolicy(), w.accessKey(), w.attachedPolicy(), w.role(),
+		w.guardrail(), w.closedAccount(),
 	}
 	return all
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 
 	"keyward/internal/services/cloudhsm"
+	"keyward/internal/services/identity"
 )
 
 func (p *plane) horizon(context.Context) time.Time {
@@ -53,4 +54,23 @@ func TestDeletedBackupWaitsByTheLaterClock(t *testing.T) {
 	if wait := gone.DeleteTimestamp.Sub(p.now().Add(p.behind)); wait.Round(day) != 7*day {
 		t.Errorf("the backup is deleted in %v", wait)
 	}
+}
+
+func TestBackupsOfClosedAccountDoNotExpire(t *testing.T) {
+	p := newPlane(t, cloudhsm.Quotas{})
+	p.serving()
+	p.awaitBackups(scope, "one", inStates(ready))
+	setClosed := func(since time.Time) {
+		account := identity.NewTarget(scope.Account)
+		account.Closed = since
+		p.must(p.db.Identity().Change(t.Context(), nil, func(tx identity.Tx) error { return tx.PutTarget(account) }))
+	}
+
+	setClosed(p.now())
+	p.advance(100 * day)
+	p.awaitBackups(scope, "a daily backup", inStates(ready, ready))
+	p.awaitLasting("nothing expires", ready, ready)
+
+	setClosed(time.Time{})
+	p.awaitLasting("the first expires", ready, pending)
 }
