@@ -113,6 +113,7 @@ var Catalogue = []Kind{
 	{"calls-missing-key", SeverityAtRisk, LinkCalls, guideStates, "key-refused.md", missingKeys, nil},
 	{accessNotRestoredID, SeverityAtRisk, LinkKeys, guidePermissions, "key-refused.md", accessStillMissing, nil},
 	{"calls-denied", SeverityAtRisk, LinkKeys, guidePermissions, "key-refused.md", callsDenied, nil},
+	{"calls-guardrail", SeverityAtRisk, LinkKeys, guidePermissions, "key-refused.md", callsGuarded, nil},
 	{"calls-inactive-key", SeverityAtRisk, LinkCalls, guidePermissions, "key-refused.md", inactiveAccessKeys, nil},
 	{"calls-alias", SeverityAtRisk, LinkCalls, guidePermissions, "key-refused.md", changedAliases, nil},
 	{"calls-role", SeverityAtRisk, LinkCalls, guidePermissions, "key-refused.md", changedRoles, nil},

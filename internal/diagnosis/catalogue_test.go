@@ -32,6 +32,7 @@ var signs = map[string]func(*testing.T, *diagnosis.Facts){
 	"key-pending-import":   aboutKey(diagnosis.Key{Metadata: kmstypes.KeyMetadata{KeyState: kmstypes.KeyStatePendingImport}}),
 	"calls-refused":        failedCall(kmstypes.KeyStateDisabled, "DisabledException", "… is disabled."),
 	"calls-denied":         lostPermission,
+	"calls-guardrail":      deniedByGuardrail,
 	"calls-inactive-key":   cutoff(diagnosis.Cutoff{AccessKey: "AKIA1"}, diagnosis.Event{Request: `{"status":"Inactive"}`}),
 	"calls-alias":          cutoff(diagnosis.Cutoff{Alias: "alias/a"}, diagnosis.Event{Name: "DeleteAlias", FormerKey: "1"}),
 	"calls-role":           cutoff(diagnosis.Cutoff{Role: "role/a"}, diagnosis.Event{Name: "DeleteRole"}),

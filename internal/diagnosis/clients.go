@@ -103,6 +103,8 @@ var outcomes = map[cause]struct{ state, text string }{
 	lostMaterial:    {StateBroken, ""},
 	resetUnfinished: {StateAtRisk, ""},
 	keyLocked:       {StateBroken, ""},
+	guarded:         {StateRefused, "A guardrail of the organization denied them."},
+	newlyGuarded:    {StateAtRisk, ""},
 	unexplained:     {StateAtRisk, ""},
 
 	accessNotRestored: {StateAtRisk, ""},

@@ -115,6 +115,8 @@ const (
 	keyLocked               // only a new key policy helps, and nobody can set one
 	accessNotRestored       // the key has returned from a backup without the caller's permission
 	maybeNotRestored        // the caller's permission may be newer than the restored backup
+	guarded                 // a guardrail denies what the caller is not known to need
+	newlyGuarded            // a guardrail denies what the caller used to do
 	unexplained
 )
 
@@ -185,6 +187,8 @@ func (k *FailingKey) judge(s *streak, broken bool) cause {
 		return lostMaterial
 	case s.recovered:
 		return ended
+	case s.Denied() && byGuardrail.MatchString(s.ErrorMessage):
+		return k.judgeGuarded(s)
 	case s.Denied():
 		return k.judgeRefusal(s)
 	case !slices.Contains(serviceErrors, s.ErrorCode) || k.ARN == "" || k.Gone:

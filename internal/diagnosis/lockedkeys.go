@@ -115,7 +115,7 @@ func (f *Facts) lockedSubjectLink() *Link {
 // isLockedOut reports whether a streak that would have another cause can end only with a new key policy.
 func (k *FailingKey) isLockedOut(s *streak, otherwise cause) bool {
 	switch {
-	case k.Lock == nil || otherwise == ended:
+	case k.Lock == nil || otherwise == ended || otherwise == guarded || otherwise == newlyGuarded:
 		return false
 	case s.Denied():
 		return slices.Contains(k.Lock.DeletedPrincipals, s.Principal)

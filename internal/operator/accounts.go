@@ -41,6 +41,11 @@ func (s *PeopleService) listAccounts(ctx context.Context, _ *operation.Call, in 
 	if err != nil {
 		return nil, err
 	}
+	guardrails, err := s.Identity.Guardrails(ctx)
+	if err != nil {
+		return nil, err
+	}
+
 	out := &ListAccountsOutput{Accounts: []Account{}}
 	for _, a := range all {
 		if a.ID <= aws.ToString(in.NextToken) {
@@ -50,7 +55,10 @@ func (s *PeopleService) listAccounts(ctx context.Context, _ *operation.Call, in 
 			out.NextToken = out.Accounts[accountsPage-1].AccountId
 			break
 		}
-		out.Accounts = append(out.Accounts, *render(a))
+
+		account := render(a)
+		account.Closed = guardrails.IsClosed(a.ID)
+		out.Accounts = append(out.Accounts, *account)
 	}
 	return out, nil
 }

@@ -16,6 +16,7 @@ import (
 	"keyward/internal/base/usertext"
 	"keyward/internal/diagnosis"
 	"keyward/internal/services/cloudhsm"
+	"keyward/internal/services/identity"
 )
 
 // ListEndingsInput is empty.
@@ -143,13 +144,14 @@ const recentUse = 60 * 24 * time.Hour
 // keyEndings returns the endings of the keys that the caller may describe, and reports whether there are more.
 func (s *DoctorService) keyEndings(ctx context.Context, c *operation.Call) (all []diagnosis.Ending, more bool, err error) {
 	found, err := s.Keys.Catalog.EndingKeys(ctx, c, nil, s.Clock.Now().AddDate(2, 0, 0), maxEndingKeys)
+	account := s.targetOf(ctx, c.Scope.Account)
 	for _, k := range found.Keys {
 		name := diagnosis.KeyWithAlias(k.KeyID, k.Alias)
 		deleting := k.State == types.KeyStatePendingDeletion || k.State == types.KeyStatePendingReplicaDeletion
 
 		entries := materialEnding(name, k.Lifetimes, s.Clock.Now())
 		if deleting {
-			entries = deletionEnding(name, k.At)
+			entries = deletionEnding(name, account.DeletionTime(k.At))
 		}
 
 		for _, e := range entries {
@@ -162,6 +164,14 @@ func (s *DoctorService) keyEndings(ctx context.Context, c *operation.Call) (all 
 		}
 	}
 	return inScope(c.Scope, all), found.Next != nil, err
+}
+
+// targetOf treats an account whose record cannot be read as open, so that its deletions are announced.
+func (s *DoctorService) targetOf(ctx context.Context, account string) *identity.Target {
+	if target, err := s.groups.People.Identity.Target(ctx, account); err == nil {
+		return target
+	}
+	return identity.NewTarget(account)
 }
 
 // deletionEnding passes no lifetime, so that the warning begins immediately.

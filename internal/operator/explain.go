@@ -7,6 +7,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"keyward/internal/api/operation"
+	"keyward/internal/api/policy"
 	"keyward/internal/base/arn"
 	"keyward/internal/base/fault"
 	"keyward/internal/services/kms/access"
@@ -56,6 +57,9 @@ func (s *PeopleService) explainPermission(ctx context.Context, c *operation.Call
 	out.KeyArn = operation.Optional(d.KeyARN)
 	out.Warnings = d.Findings
 	out.Reason, out.By = operation.Optional(string(d.Reason)), operation.Optional(d.By.String())
+	if d.Reason == policy.ClosedAccount {
+		out.By = nil // no policy has a say
+	}
 	if d.Through.Kind != "" || d.Through.Grant != "" {
 		out.Through = operation.Optional(d.Through.String())
 	}

@@ -42,6 +42,7 @@ func materialEnding(key string, lifetimes []keys.Lifetime, now time.Time) []diag
 func (s *DoctorService) nextKeyEndings(ctx context.Context) (all []diagnosis.Ending, _ error) {
 	next, err := s.Keys.Catalog.NextEndings(ctx)
 	for account, date := range next.Deletions {
+		date = s.targetOf(ctx, account).DeletionTime(date)
 		all = append(all, inScope(arn.Scope{Account: account}, deletionEnding(anyKey, date))...)
 	}
 	if len(next.Expiries) == 0 {

@@ -49,6 +49,7 @@ type ListScopesOutput struct {
 // Scope has the stored states and counts of an account and Region. Nothing in it was tested for this call.
 type Scope struct {
 	Account, AccountName, Region string
+	AccountIsClosed              bool
 
 	Keys, KeyStores   int64
 	UnusableKeyStores []UnusableKeyStore
@@ -205,10 +206,13 @@ func (l *scopeList) addAll(ctx context.Context) error {
 		l.out.CountsMissing = true
 		l.omit("failing requests: their counts could not be read; see the server log")
 	}
+
+	guardrails, err := l.groups.People.Identity.Guardrails(ctx)
 	for _, scope := range l.scopes {
 		scope.AccountName = names[scope.Account]
+		scope.AccountIsClosed = guardrails.IsClosed(scope.Account)
 	}
-	return nil
+	return err
 }
 
 func (l *scopeList) addKeys(ctx context.Context) error {

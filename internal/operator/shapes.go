@@ -13,6 +13,7 @@ type Account struct {
 	AccountId   *string
 	AccountName *string // nil if it has none
 	Created     *time.Time
+	Closed      bool
 }
 
 // AccessKey is a new access key with its secret, which is shown this once.

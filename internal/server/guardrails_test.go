@@ -2,6 +2,7 @@ package server
 
 import (
 	"database/sql"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -202,6 +203,12 @@ func TestClosedAccountLosesNothing(t *testing.T) {
 		t.Fatal("a key of a closed account was deleted")
 	}
 
+	var listed operator.ListEndingsOutput
+	must.Do(t, operatorclient.New(p.adminConfig()).Call(ctx, "ListEndings", &operator.ListEndingsInput{}, &listed))
+	if slices.ContainsFunc(listed.Endings, func(e operator.Ending) bool { return e.Kind == "key-deletion" }) {
+		t.Error("a suspended deletion is announced")
+	}
+
 	in := operator.ReopenAccountInput{AccountId: aws.String(strangerAccount)}
 	must.Do(t, operatorclient.New(p.adminConfig()).Call(ctx, "ReopenAccount", &in, nil))
 	must.Do(t, p.encrypt(p.strangers))
@@ -231,6 +238,10 @@ func TestControlPolicyErrors(t *testing.T) {
 	p.refusedWith("ConstraintViolationException", create(rcpType, "large", freezeRCP+strings.Repeat(" ", 5120)))
 	p.refusedWith("PolicyTypeNotAvailableForOrganizationException", create(types.PolicyTypeTagPolicy, "tags", "{}"))
 
+	unit := organizations.CreateOrganizationalUnitInput{Name: aws.String("unit"), ParentId: aws.String("r-1234")}
+	_, err := p.api.CreateOrganizationalUnit(ctx, &unit)
+	p.refusedWith("UnknownOperationException", err)
+
 	full := aws.String("p-FullAWSAccess")
 	p.refusedWith("TargetNotFoundException", p.attach(scp, "999999999999"))
 	p.refusedWith("PolicyNotAttachedException", p.detach(scp, strangerAccount))
@@ -254,5 +265,49 @@ func TestControlPolicyErrors(t *testing.T) {
 	}
 	if listed != 6 {
 		t.Errorf("listed %d RCPs, want five and the managed one", listed)
+	}
+}
+
+func TestReportsKnowGuardrails(t *testing.T) {
+	p := newPlatform(t)
+	ctx := t.Context()
+	admin := p.adminConfig()
+	teamAdmin := arn.User(strangerAccount, "admin")
+
+	open := policyOf(statement("Allow", "*", "kms:*"))
+	openKey := *must.Get(p.stranger.CreateKey(ctx, &kms.CreateKeyInput{Policy: &open})).KeyMetadata.Arn
+	sharedByOperator := *must.Get(p.admin.CreateKey(ctx, &kms.CreateKeyInput{Policy: &open})).KeyMetadata.Arn
+	access := func(key string) *operator.InventoryAccess {
+		return p.accessByKey(operator.ListKeyInventoryInput{WithAccess: aws.Bool(true)})[key]
+	}
+	if len(access(*p.key).SharedWith) == 0 || len(access(openKey).SharedWith) == 0 {
+		t.Fatal("the keys are not shared to begin with")
+	}
+
+	private := strings.Replace(freezeRCP, `"Resource"`,
+		`"Condition":{"StringNotEquals":{"aws:PrincipalAccount":"${aws:ResourceAccount}"}},"Resource"`, 1)
+	must.Do(t, p.attach(must.Get(p.createPolicy(rcpType, "private", private)), strangerAccount))
+	for _, key := range []string{*p.key, openKey} {
+		if got := access(key); len(got.SharedWith) > 0 || len(got.Principals) == 0 {
+			t.Errorf("under an RCP for private keys, the report is %+v", got)
+		}
+	}
+
+	root := *must.Get(p.api.ListRoots(ctx, nil)).Roots[0].Id
+	scp := must.Get(p.createPolicy(scpType, "freeze", freezeSCP))
+	must.Do(t, p.attach(scp, root))
+	if got := access(openKey); len(got.Principals) > 0 {
+		t.Errorf("a frozen team has access: %+v", got)
+	}
+	if len(access(sharedByOperator).SharedWith) == 0 {
+		t.Error("the SCPs of other accounts hide that a key is open to them")
+	}
+	p.wantLocked(admin, operator.ListLockedKeysInput{})
+
+	var explained operator.ExplainPermissionOutput
+	in := operator.ExplainPermissionInput{PrincipalArn: &teamAdmin, ActionName: aws.String("kms:Encrypt"), KeyId: p.key}
+	must.Do(t, operatorclient.New(admin).Call(ctx, "ExplainPermission", &in, &explained))
+	if *explained.Allowed || !strings.Contains(*explained.By, *scp) {
+		t.Errorf("the explanation names %s", *explained.By)
 	}
 }

@@ -15,6 +15,7 @@ import (
 type InactiveKey interface {
 	error
 	Signer() (caller policy.Caller, region string)
+	AccountIsClosed() bool
 }
 
 // inactiveEvents limits the events of each inactive access key, which a thief may have.
@@ -41,6 +42,9 @@ func (h *Handler) recordInactive(r *http.Request, x *exchange, eventID string, r
 	f := x.fault(refusal)
 	call.event.ErrorCode, call.event.ErrorMessage = f.Code, f.Message
 	call.event.Resources = []audit.Resource{{Type: "Keyward::InactiveAccessKey", ARN: caller.ARN}} // the doctor looks up this type
+	if inactive.AccountIsClosed() {
+		call.event.Resources[0].Type = "Keyward::ClosedAccount"
+	}
 	h.allowances.limitRegion(call.event)
 	if err := h.recordEvent(r.Context(), call); err != nil {
 		h.config.Log.Error("recording a call with an inactive access key failed", "error", err)

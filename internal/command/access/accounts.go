@@ -91,7 +91,12 @@ func (c *ListAccounts) Run(ctx context.Context, env target.Env) error {
 			return err
 		}
 		for _, a := range page.Accounts {
-			_, err := fmt.Fprintf(env.Stdout, "%s  %s  %s\n", aws.ToString(a.AccountId), aws.ToTime(a.Created).Format("2006-01-02"), terminal.Visible(aws.ToString(a.AccountName)))
+			name := terminal.Visible(aws.ToString(a.AccountName))
+			if a.Closed {
+				name += " (closed)"
+			}
+
+			_, err := fmt.Fprintf(env.Stdout, "%s  %s  %s\n", aws.ToString(a.AccountId), aws.ToTime(a.Created).Format("2006-01-02"), name)
 			if err != nil {
 				return err
 			}

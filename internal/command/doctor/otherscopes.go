@@ -36,6 +36,8 @@ func (c *Command) searchOtherScopes(ctx context.Context, env target.Env) func(*d
 		for _, s := range listed.Scopes {
 			if s.Account != examined || s.Region != r.Region {
 				r.OtherScopes = append(r.OtherScopes, summarize(s))
+			} else if s.AccountIsClosed {
+				r.Installation = append(r.Installation, diagnosis.ClosedAccountCheck(s.Account))
 			}
 		}
 

@@ -83,6 +83,12 @@ func (c *Command) examineScopes(ctx context.Context, env target.Env, listed oper
 		})
 	}
 	_ = work.Wait() // errors are in the reports
+
+	for _, s := range listed.Scopes {
+		if n := slices.Index(scopes, arn.Scope{Account: s.Account, Region: s.Region}); s.AccountIsClosed {
+			reports[n].Installation = append(reports[n].Installation, diagnosis.ClosedAccountCheck(s.Account))
+		}
+	}
 	return reports
 }
 

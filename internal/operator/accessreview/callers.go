@@ -17,7 +17,7 @@ func (k *Key) callers(ctx context.Context, subject string) ([]*policy.Principal,
 		if root == nil {
 			return nil, err
 		}
-		return k.unnamedCallers(policy.AnyText, root.Organization), nil // all accounts are in one
+		return k.unnamedCallers(policy.AnyText, root), nil
 	}
 
 	account, name, federated := federatedUser(subject)
@@ -41,7 +41,7 @@ func (k *Key) callers(ctx context.Context, subject string) ([]*policy.Principal,
 		creator.ARN = arn.User(account, policy.AnyText)
 		p = identity.FederatedBy(&creator, name)
 	case foreign && p.Type == policy.TypeRoot:
-		return k.unnamedCallers(p.Account, p.Organization), nil
+		return k.unnamedCallers(p.Account, p), nil
 	case p.Type == policy.TypeAssumedRole && isSession(subject):
 		p = identity.InSession(p)
 	case p.Type == policy.TypeAssumedRole:
@@ -64,8 +64,8 @@ func anySessionOf(role *policy.Principal) *policy.Principal {
 }
 
 // unnamedCallers returns the root user of another account, and stand-ins for the users and roles that
-// the key's policy does not name.
-func (k *Key) unnamedCallers(account, organization string) []*policy.Principal {
+// the key's policy does not name. All accounts are in the organization of member.
+func (k *Key) unnamedCallers(account string, member *policy.Principal) []*policy.Principal {
 	const anything = policy.AnyText
 
 	root := &policy.Principal{
@@ -81,7 +81,8 @@ func (k *Key) unnamedCallers(account, organization string) []*policy.Principal {
 
 	for _, p := range []*policy.Principal{root, user, role} {
 		p.Account = account
-		p.Organization = organization
+		p.Organization = member.Organization
+		p.Guardrails = member.Guardrails.OnResources()
 		p.Identity = []*policy.Policy{policy.AllowsEverything}
 		p.Excludes = k.excludes(account == anything)
 	}

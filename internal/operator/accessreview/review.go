@@ -5,7 +5,8 @@
 // subject is listed if any of its callers may have access, and is conditional unless all of them have.
 //
 // The policies and tags of other accounts are not for a key's owner to see, so a review assumes that
-// those accounts allow everything. Session policies only ever take access away, and are ignored.
+// those accounts allow everything, and that no SCP binds them. Session policies only ever take access
+// away, and are ignored.
 package accessreview
 
 import (

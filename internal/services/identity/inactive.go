@@ -18,6 +18,7 @@ var errInactive = fmt.Errorf("%w: %w", fault.ErrNotFound, sigv4.ErrUnknownKey)
 type signedInactive struct {
 	caller policy.Caller
 	region string
+	closed bool
 }
 
 func (signedInactive) Error() string { return sigv4.ErrUnknownKey.Error() }
@@ -25,6 +26,9 @@ func (signedInactive) Unwrap() error { return sigv4.ErrUnknownKey }
 
 // Signer returns the owner of the access key, and the Region in the signature.
 func (e signedInactive) Signer() (policy.Caller, string) { return e.caller, e.region }
+
+// AccountIsClosed reports whether the access key itself is active.
+func (e signedInactive) AccountIsClosed() bool { return e.closed }
 
 // refuseInactive returns the error for a request with an inactive access key. The error names the key's owner only if the sender has proved
 // that it has the secret. Nothing is cached, because strangers may know the key's ID.
@@ -48,5 +52,5 @@ func (s *Service) refuseInactive(ctx context.Context, r *sigv4.Request, signatur
 		return sigv4.ErrUnknownKey
 	}
 	p.AccessKeyID = id
-	return signedInactive{p.Caller, signature.Region}
+	return signedInactive{p.Caller, signature.Region, k.Status == Active}
 }

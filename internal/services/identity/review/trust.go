@@ -42,6 +42,7 @@ func (r *Review) Trusted(ctx context.Context, role *identity.Entity) (all []Trus
 			return nil, err
 		}
 		for _, s := range named {
+			s.principal.Guardrails = r.records.Guardrails.OnResources()
 			request := r.request(s.principal, s.action, role.ARN(), nil)
 			request.ResourcePolicy = trust
 			d, conditional := policy.Foresee(&request, s.varies)

@@ -30,13 +30,17 @@ type Ability struct {
 }
 
 // Could reports whether some call of p could perform an action that neither grants nor other
-// accounts can be allowed. The key need not be stored.
+// accounts can be allowed. The key need not be stored. Guardrails are ignored: they lock no key,
+// because an operator can lift them, and a new key policy would not help.
 func (s *Service) Could(ctx context.Context, p *policy.Principal, k *keys.Snapshot, action string) (Ability, error) {
 	if p.Account != k.Scope.Account {
 		return Ability{}, nil
 	}
 
-	e := Explain{Principal: p, Region: k.Scope.Region}
+	unguarded := *p
+	unguarded.Guardrails = nil
+
+	e := Explain{Principal: &unguarded, Region: k.Scope.Region}
 	q := To(action, s.Defaults(action)...)
 	c := s.newKeyContext(ctx, e.call(s.Now()), &q, &Target{Key: k, ARN: k.ARN, Account: k.Scope.Account})
 
