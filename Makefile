@@ -78,7 +78,7 @@ dist/staticcheck:
 	go build -C tools -o ../$@ honnef.co/go/tools/cmd/staticcheck
 
 # The modules of AWS's SDK for the services that keyward serves.
-SDK = $(addprefix github.com/aws/aws-sdk-go-v2/service/,cloudhsmv2 cloudtrail ec2 iam kms resourcegroupstaggingapi sts)
+SDK = $(addprefix github.com/aws/aws-sdk-go-v2/service/,cloudhsmv2 cloudtrail ec2 iam kms organizations resourcegroupstaggingapi sts)
 newest-sdk: ## call all operations with the newest SDK, and list what is new in it; changes nothing in go.mod
 	mkdir -p dist
 	cp conformance/go.mod dist/newest.mod

@@ -28,6 +28,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ec2"
 	"github.com/aws/aws-sdk-go-v2/service/iam"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
+	"github.com/aws/aws-sdk-go-v2/service/organizations"
 	"github.com/aws/aws-sdk-go-v2/service/resourcegroupstaggingapi"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 	"github.com/aws/smithy-go"
@@ -50,7 +51,7 @@ func TestNewestSDK(t *testing.T) {
 	clients := map[string]any{
 		"kms": kms.NewFromConfig(config), "cloudhsm": cloudhsmv2.NewFromConfig(config), "cloudtrail": cloudtrail.NewFromConfig(config),
 		"tagging": resourcegroupstaggingapi.NewFromConfig(config), "iam": iam.NewFromConfig(config), "sts": sts.NewFromConfig(config),
-		"ec2": ec2.NewFromConfig(config),
+		"ec2": ec2.NewFromConfig(config), "organizations": organizations.NewFromConfig(config),
 	}
 	r := report{T: t, Installation: i, answers: map[string]string{}, lines: map[string][]string{}}
 	missing := served(t)

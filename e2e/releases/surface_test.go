@@ -286,6 +286,7 @@ func (s surface) metrics() {
 var services = map[string]string{
 	"kms": "TrentService", "cloudhsm": "BaldrApiService", "keyward": "Keyward", "tagging": "ResourceGroupsTaggingAPI_20170126",
 	"cloudtrail": "com.amazonaws.cloudtrail.v20131101.CloudTrail_20131101", "iam": "2010-05-08", "sts": "2011-06-15", "ec2": "2016-11-15",
+	"organizations": "AWSOrganizationsV20161128",
 }
 
 // operations adds the operations in docs/reference/compatibility.md that the installation serves. The caller has no permissions, so nothing changes.

@@ -25,7 +25,7 @@ var withoutJSON = []string{
 	"admin records accept", "admin records remove", "admin records restore", "admin create-account", "admin recover", "admin transfer-admin",
 	"admin sign-in add", "admin sign-in remove", "admin sign-in revoke", "admin sign-in unblock", "admin env",
 	"admin backup", "admin restore-root-key", "admin reopen", "admin mark-as-test", "admin mute-backup-warnings",
-	"admin seal add", "admin seal remove", "admin seal renew", "admin rotate-root-key", "admin replace-secrets",
+	"admin reopen-account", "admin seal add", "admin seal remove", "admin seal renew", "admin rotate-root-key", "admin replace-secrets",
 	"admin trail deliver", "admin trail repair", "admin trail remove", "admin trail upload",
 }
 

@@ -101,6 +101,7 @@ func TestGuardrailsBindCachedCredentials(t *testing.T) {
 	for _, caller := range team {
 		p.wantDenial(p.encrypt(caller), "with an explicit deny in a service control policy: arn:aws:organizations::")
 	}
+	must.Do(t, p.attach(scp, p.data.Home.Account))
 	must.Do(t, p.encrypt(p.adminConfig()))
 
 	rcp := must.Get(p.createPolicy(rcpType, "freeze", freezeRCP))

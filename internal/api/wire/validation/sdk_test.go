@@ -15,6 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2"
 	"github.com/aws/aws-sdk-go-v2/service/iam"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
+	"github.com/aws/aws-sdk-go-v2/service/organizations"
 	"github.com/aws/aws-sdk-go-v2/service/resourcegroupstaggingapi"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 	"github.com/aws/smithy-go"
@@ -65,6 +66,7 @@ var ignored = []string{
 func TestEveryMemberOfTheSDKIsInTheTables(t *testing.T) {
 	for service, client := range map[string]any{
 		"kms": &kms.Client{}, "cloudhsm": &cloudhsmv2.Client{}, "iam": &iam.Client{}, "sts": &sts.Client{}, "tagging": &resourcegroupstaggingapi.Client{},
+		"organizations": &organizations.Client{},
 	} {
 		table := services()[service]
 		inputs(client, func(operation string, in any) {
