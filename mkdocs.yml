@@ -76,6 +76,7 @@ nav:
   - Operations:
       - docs/operations/production.md
       - docs/operations/teams.md
+      - docs/operations/guardrails.md
       - docs/operations/configuration.md
       - docs/operations/sizing.md
       - docs/operations/tls.md
