@@ -86,11 +86,12 @@ func (e *evaluation) principalLevels() (none [2]Level) {
 }
 
 // resourceLevels returns the levels whose RCPs bind the request. Of keyward's services, only KMS and STS
-// support RCPs, and only for actions on a resource (AWS KMS Developer Guide, "Resource control policies
-// in AWS KMS").
+// support RCPs (AWS KMS Developer Guide, "Resource control policies in AWS KMS"). An action without a
+// resource is bound by the RCPs of the caller's account: AWS's sample RCPs deny kms:CreateKey that way.
 func (e *evaluation) resourceLevels() (none [2]Level) {
 	supported := hasPrefixFold(e.Action, "kms:") || hasPrefixFold(e.Action, "sts:")
-	if !supported || !strings.HasPrefix(e.Resource, "arn:") || e.Action == retireGrant || e.AWSManaged {
+	resolved := e.Resource == "*" || strings.HasPrefix(e.Resource, "arn:")
+	if !supported || !resolved || e.Action == retireGrant || e.AWSManaged {
 		return none
 	}
 

@@ -85,7 +85,11 @@ func TestGuardrails(t *testing.T) {
 		"RCP and AWS managed key": {root: rcp, change: func(r *policy.Request) { r.AWSManaged = true }},
 		"RCP and RetireGrant":     {root: rcp, change: func(r *policy.Request) { r.Action = "kms:RetireGrant" }},
 		"RCP and IAM":             {root: rcp, change: func(r *policy.Request) { r.Action = "iam:GetRole" }},
-		"RCP and no resource":     {root: rcp, change: func(r *policy.Request) { r.Resource = "*" }},
+		"RCP and unknown key":     {root: rcp, change: func(r *policy.Request) { r.Resource = "" }},
+		"RCP and no resource": {
+			account: rcp, change: func(r *policy.Request) { r.Action, r.Resource = "kms:CreateKey", "*" },
+			deniedBy: policy.ResourceControl,
+		},
 		"RCP and role": {
 			root: rcp, change: func(r *policy.Request) { r.Action = "sts:AssumeRole" }, deniedBy: policy.ResourceControl,
 		},
