@@ -267,9 +267,15 @@ func (o *organization) forbiddenCalls(payments, search aws.Config) calls {
 			}))
 			return o.encrypt(search, key)
 		},
-		"trusting another team":           func(as aws.Config) error { return assumeTrusting(as, search, "guest") },
-		"trusting the management account": func(as aws.Config) error { return assumeTrusting(as, o.Config(), "guest") },
-		"opening the access role":         func(as aws.Config) error { return assumeTrusting(as, search, accessRole) },
+		"trusting another team": func(as aws.Config) error {
+			return assumeTrusting(as, search, "guest")
+		},
+		"trusting the management account": func(as aws.Config) error {
+			return assumeTrusting(as, o.Config(), "guest")
+		},
+		"opening the access role": func(as aws.Config) error {
+			return assumeTrusting(as, search, accessRole)
+		},
 
 		"a new key in another Region": func(as aws.Config) error {
 			return errorOf(kms.NewFromConfig(elsewhere(as)).CreateKey(ctx, nil))
@@ -277,18 +283,25 @@ func (o *organization) forbiddenCalls(payments, search aws.Config) calls {
 		"an old key in another Region": func(as aws.Config) error { return o.encrypt(elsewhere(as), oldKey) },
 		"a replica in another Region":  func(as aws.Config) error { return o.replicate(as, "us-east-1") },
 		"a backup in another Region": func(as aws.Config) error {
-			return errorOf(cloudhsmv2.NewFromConfig(as).CopyBackupToRegion(ctx, &cloudhsmv2.CopyBackupToRegionInput{
+			in := &cloudhsmv2.CopyBackupToRegionInput{
 				BackupId: aws.String("backup-abcdefghijk"), DestinationRegion: aws.String("us-east-1"),
-			}))
+			}
+			return errorOf(cloudhsmv2.NewFromConfig(as).CopyBackupToRegion(ctx, in))
 		},
 	}
 }
 
 func (o *organization) allowedCalls() calls {
 	return calls{
-		"using a key":                    func(as aws.Config) error { return o.encrypt(as, o.createKey(as, nil)) },
-		"the default waiting period":     func(as aws.Config) error { return o.scheduleDeletion(as, nil) },
-		"a replica in an allowed Region": func(as aws.Config) error { return o.replicate(as, "eu-central-1") },
+		"using a key": func(as aws.Config) error {
+			return o.encrypt(as, o.createKey(as, nil))
+		},
+		"the default waiting period": func(as aws.Config) error {
+			return o.scheduleDeletion(as, nil)
+		},
+		"a replica in an allowed Region": func(as aws.Config) error {
+			return o.replicate(as, "eu-central-1")
+		},
 		"listing keys": func(as aws.Config) error {
 			return errorOf(kms.NewFromConfig(as).ListKeys(o.T.Context(), nil))
 		},

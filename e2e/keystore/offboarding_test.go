@@ -70,7 +70,8 @@ func TestOffboarding(t *testing.T) {
 
 	run(withIDs(guide(teamsPage, "delete-keys")))
 	run("keyward clock advance 31d")
-	remaining := func(command string) string { return run("enter; aws " + withIDs(command) + " --output text") }
+
+	remaining := func(command string) string { return run("enter; aws " + command + " --output text") }
 	i.Await("the deletion of the key", func() bool { return remaining("kms list-keys --query Keys") == "" })
 
 	// Some of the manual's commands are repeated for each HSM or backup.
