@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
 	"keyward/internal/api/policy"
@@ -65,16 +66,21 @@ type explanation struct {
 	Details   Details
 	Documents map[string]json.RawMessage // the policies by URI
 	Denying   map[string][]int           // the numbers of the statements that denied the request, by URI; Sids need not be unique
+
+	Guardrails map[int][]string `json:",omitempty"` // the URIs of each check's SCPs or RCPs, by its index
+	Closed     bool             `json:",omitempty"` // the resource's account is closed
 }
 
 // AWS's names for the kinds of policies.
 var (
 	checkTypes = map[policy.Kind]string{
 		policy.Resource: "RESOURCE", policy.Trust: "RESOURCE", policy.Identity: "PRINCIPAL", policy.Boundary: "PERMISSIONS_BOUNDARY", policy.Session: "SESSION",
+		policy.ServiceControl: "SERVICE_CONTROL_POLICY", policy.ResourceControl: "RESOURCE_CONTROL_POLICY",
 	}
 	policyTypes = map[policy.Kind]string{
 		policy.Resource: "RESOURCE_BASED_POLICY", policy.Trust: "RESOURCE_BASED_POLICY", policy.Identity: "IDENTITY_BASED_POLICY",
 		policy.Boundary: "PERMISSIONS_BOUNDARY", policy.Session: "SESSION_POLICY",
+		policy.ServiceControl: "SERVICE_CONTROL_POLICY", policy.ResourceControl: "RESOURCE_CONTROL_POLICY",
 	}
 )
 
@@ -95,6 +101,13 @@ func explain(r *policy.Request) *explanation {
 	x := explainer{request: r, policies: map[*policy.Policy]string{}, grants: map[string]string{}}
 	x.Documents, x.Denying = map[string]json.RawMessage{}, map[string][]int{}
 	x.addPolicies()
+
+	// No policy matters for a closed account. AWS has no check for that, so its resource allows nothing.
+	if x.Closed = r.Principal.Guardrails.IsClosed(resourceOwner(r)); x.Closed {
+		checks = []policy.Check{{Kind: policy.Resource, Effect: policy.CheckDoesNotAllow}}
+	}
+	checks = x.addGuardrails(checks)
+
 	x.Details.RequestContext = conditionKeys(r, x.policies)
 	e := Evaluation{
 		Action: r.Action, Resource: r.Resource, Context: map[string]any{}, EvaluatedEffect: policy.CheckDoesNotAllow,
@@ -165,10 +178,11 @@ func (x *explainer) matched(all []policy.Match) []MatchedPolicy {
 	for _, m := range all {
 		p := MatchedPolicy{URI: x.grants[m.Grant]}
 		if m.Policy != nil {
-			p.URI = x.policies[m.Policy]
+			p.URI = cmp.Or(x.policies[m.Policy], m.Policy.Name) // a guardrail's name is its ARN
 		}
 		for _, s := range m.Statements {
-			if s.Effect == policy.Deny {
+			// A guardrail matches twice if it is attached to both the root and the account.
+			if s.Effect == policy.Deny && !slices.Contains(x.Denying[p.URI], max(1, s.Statement)) {
 				x.Denying[p.URI] = append(x.Denying[p.URI], max(1, s.Statement))
 			}
 			p.MatchedStatements = append(p.MatchedStatements, MatchedStatement{

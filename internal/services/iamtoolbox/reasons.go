@@ -15,9 +15,12 @@ type Verdict struct {
 	Reasons          []Reason
 }
 
+// ClosedAccount is the Reason.CheckType if the resource belongs to a closed account.
+const ClosedAccount = "CLOSED_ACCOUNT"
+
 // Reason is a check that a request failed.
 type Reason struct {
-	CheckType string // as in Check
+	CheckType string // as in Check, or ClosedAccount
 	Explicit  bool   // a statement denied the request; otherwise none allowed it
 	// Policies are the denying policies if Explicit is set, otherwise all policies of the check.
 	Policies []Policy
@@ -26,7 +29,7 @@ type Reason struct {
 // Policy is a policy as it was when a request was denied.
 type Policy struct {
 	Name     string
-	Document json.RawMessage // Statement is a list
+	Document json.RawMessage // Statement is a list; nil for a guardrail
 	Denying  []int           // statements, counted from 1; unknown if an earlier release kept the refusal
 }
 
@@ -38,18 +41,24 @@ func (s *Service) Verdict(ctx context.Context, account, id string) (Verdict, err
 	}
 	evaluation := e.Details.Evaluations[0]
 	v := Verdict{Action: evaluation.Action, Resource: evaluation.Resource}
-	for _, c := range evaluation.Checks {
+	if e.Closed {
+		v.Reasons = []Reason{{CheckType: ClosedAccount}}
+		return v, nil
+	}
+
+	for n, c := range evaluation.Checks {
 		if c.EvaluatedEffect == evaluation.EvaluatedEffect {
-			v.Reasons = append(v.Reasons, e.reason(&c))
+			v.Reasons = append(v.Reasons, e.reason(&c, e.Guardrails[n]))
 		}
 	}
 	return v, nil
 }
 
-func (e *explanation) reason(c *Check) Reason {
+func (e *explanation) reason(c *Check, guardrails []string) Reason {
 	r := Reason{CheckType: c.CheckType, Explicit: c.EvaluatedEffect == policy.CheckDenies}
 	for _, p := range e.Details.Policies {
 		document, isPolicy := e.Documents[p.URI] // grants have none
+		isPolicy = isPolicy || slices.Contains(guardrails, p.URI)
 		if !isPolicy || !slices.Contains(c.RelevantPolicyTypes, p.Type) || r.Explicit && !c.isDeniedBy(p.URI) {
 			continue
 		}
