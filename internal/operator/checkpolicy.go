@@ -7,6 +7,7 @@ import (
 
 	"keyward/internal/api/operation"
 	"keyward/internal/api/policy"
+	"keyward/internal/services/organizations"
 )
 
 // CheckPolicyInput has the text of a policy, which need not be stored anywhere.
@@ -27,11 +28,16 @@ type PolicyFinding struct {
 	Text        *string
 }
 
-var policyTypes = map[string]policy.Kind{"KEY_POLICY": policy.Resource, "IDENTITY_POLICY": policy.Identity, "TRUST_POLICY": policy.Trust}
+var policyTypes = map[string]policy.Kind{
+	"KEY_POLICY": policy.Resource, "IDENTITY_POLICY": policy.Identity, "TRUST_POLICY": policy.Trust,
+	"SERVICE_CONTROL_POLICY": policy.ServiceControl, "RESOURCE_CONTROL_POLICY": policy.ResourceControl,
+}
 
 func (s *KeyService) checkPolicy(ctx context.Context, c *operation.Call, in *CheckPolicyInput) (_ *CheckPolicyOutput, err error) {
 	var found []policy.Finding
-	if kind := policyTypes[*in.PolicyType]; kind != policy.Resource {
+	if kind := policyTypes[*in.PolicyType]; kind.IsGuardrail() {
+		found = organizations.Findings(kind, *in.PolicyDocument)
+	} else if kind != policy.Resource {
 		found = policy.FindingsIn(kind, *in.PolicyDocument)
 	} else if found, err = s.Keys.Access.PolicyFindings(ctx, c, aws.ToString(in.KeyId), *in.PolicyDocument); err != nil {
 		return nil, err

@@ -95,6 +95,21 @@ declare global {
         DeleteNetworkAclEntry: [{ NetworkAclId: string; RuleNumber: number; Egress: boolean }, {}]
         ReplaceNetworkAclAssociation: [{ AssociationId: string; NetworkAclId: string }, {}]
       }
+      organizations: {
+        CreateOrganization: [{}, {}]
+        ListRoots: [{}, { Roots: { Id: string; Name: string }[] }]
+        ListAccounts: [{}, { Accounts: { Id: string; Name?: string; State: string }[] }]
+        CreateAccount: [{ AccountName: string; Email: string }, { CreateAccountStatus: { AccountId: string } }]
+        CloseAccount: [{ AccountId: string }, {}]
+        ListPolicies: [{ Filter: string }, { Policies: ControlPolicy[] }]
+        DescribePolicy: [{ PolicyId: string }, { Policy: { Content: string } }]
+        CreatePolicy: [{ Type: PolicyType; Name: string; Description: string; Content: string }, { Policy: { PolicySummary: ControlPolicy } }]
+        UpdatePolicy: [{ PolicyId: string; Content: string }, {}]
+        DeletePolicy: [{ PolicyId: string }, {}]
+        ListTargetsForPolicy: [{ PolicyId: string }, { Targets: { TargetId: string }[] }]
+        AttachPolicy: [{ PolicyId: string; TargetId: string }, {}]
+        DetachPolicy: [{ PolicyId: string; TargetId: string }, {}]
+      }
       iam: OfUser & {
         ListUsers: [{ MaxItems?: number; Marker?: string }, { Users: User[]; IsTruncated: boolean; Marker?: string }]
         GetUser: [{ UserName?: string }, { User: User }]
@@ -145,7 +160,11 @@ declare global {
       State: 'well' | 'at risk' | 'remark'; Fails: string; Advice: string
     }
     type EndingKey = { KeyId: string; Name?: string; Description: string; KeyState: string; EndDate?: Date; LastUse?: { Operation: string; Time: Date }; TrackingStartDate?: Date }
-    type PolicyType = 'KEY_POLICY' | 'IDENTITY_POLICY' | 'TRUST_POLICY'
+    type PolicyType = 'KEY_POLICY' | 'IDENTITY_POLICY' | 'TRUST_POLICY' | ControlPolicy['Type']
+    type ControlPolicy = {
+      Id: string; Arn: string; Name: string; Description: string; AwsManaged: boolean
+      Type: 'SERVICE_CONTROL_POLICY' | 'RESOURCE_CONTROL_POLICY'
+    }
     /** Why a policy would be refused, or what in it never matches. Statements count from 1. Element is a text in the statement. */
     type PolicyFinding = { FindingType: 'ERROR' | 'WARNING'; Statement?: number; Element?: string; Text: string }
     /** A key in a cluster's HSMs. KeyId and Alias are those of the KMS key whose material it is. */
@@ -182,6 +201,7 @@ declare global {
     type MinuteOfActivity = { Time: Date; Count: number; Refused: number }
     type Failures = { FirstTime: Date; LastTime: Date; SurgeTime?: Date; MayBeOlder: boolean; Refused: number }
     type RefusalReason = { CheckType: string; Explicit: boolean; Policies: RefusalPolicy[] }
+    /** A guardrail has no PolicyDocument. */
     type RefusalPolicy = { PolicyName: string; PolicyDocument: string; DenyingStatements: number[] }
     type KeyName = { KeyId: string; Name: string }
     type Seal = { SealId: number; Kind: string; AddedTime?: Date; InUse: boolean }

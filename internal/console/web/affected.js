@@ -13,6 +13,7 @@ const kinds = {
   ec2: 'network clusters',
   iam: 'identity',
   sts: 'identity',
+  organizations: 'identity',
   cloudtrail: 'keys keyStores clusters network identity settings grants',
   'keyward DescribeInstallation': 'settings hsms clusters exposure',
   'keyward DiagnoseKeyStore': 'keys keyStores clusters network hsms settings',

@@ -40,6 +40,7 @@ export const pages = [
   { at: 'identity-providers', page: later(async () => (await import('./pages/access/providers.js')).Providers) },
   { at: 'invite', page: later(async () => (await import('./pages/access/invite.js')).Invite) },
   { at: 'end-dates', page: later(async () => (await import('./pages/endings/endings.js')).Endings) },
+  { at: 'accounts', page: later(async () => (await import('./pages/organization/organization.js')).Organization) },
   { at: 'seals', page: later(async () => (await import('./pages/seals/seals.js')).Seals) },
   { at: 'events', page: later(async () => (await import('./pages/events/list.js')).EventHistory) },
   { at: 'events/:id', page: later(async () => (await import('./pages/events/event.js')).EventPage) },
@@ -82,7 +83,13 @@ export const navigation = [
     ],
   },
   { title: 'CloudTrail', items: [{ text: 'Event history', at: 'events', needs: 'cloudtrail:LookupEvents' }] },
-  { title: 'Installation', items: [{ text: 'Seals', at: 'seals', needs: 'keyward:ListSeals' }] },
+  {
+    title: 'Installation',
+    items: [
+      { text: 'Accounts and guardrails', at: 'accounts', needs: 'keyward:ListAccounts' },
+      { text: 'Seals', at: 'seals', needs: 'keyward:ListSeals' },
+    ],
+  },
 ]
 
 /** find returns the page of an address with its properties. @param {string[]} parts */

@@ -12,11 +12,12 @@ export function Problem({ error, title }) {
   if (!error) return null
   const action = missingAction(error)
   if (action) {
+    const guarded = guardrailIn(error.message)
     return html`
       <div class="needs" role="status">
         <details>
-          <summary>${title && `${title}. `}${needs(action)}</summary>
-          <p>${withStop(error.message)} Ask an administrator to allow <code>${action}</code>.</p>
+          <summary>${title && `${title}. `}${guarded ? `A guardrail of the organization denies ${action}.` : needs(action)}</summary>
+          <p>${withStop(error.message)} ${guarded ? onlyOperator : html`Ask an administrator to allow <code>${action}</code>.`}</p>
         </details>
       </div>`
   }
@@ -37,5 +38,16 @@ export const needs = action => `This needs the permission ${action}.`
 export const missingAction = error =>
   (error instanceof Refusal && /not authorized to perform: (\S+)/.exec(error.message)?.[1]) || ''
 
+/** The end of a message about a denial by an SCP or RCP. */
+const byGuardrail = / (?:with an explicit deny in a|because no) (service|resource) control policy(?:: (\S+)| allows the \S+ action)?(?:\. Call the [\w :]+)?$/
+
+/** guardrailIn returns the guardrail that a denial's message blames, if any. @param {string} message */
+export function guardrailIn(message) {
+  const [text, kind, arn] = byGuardrail.exec(message) ?? []
+  return text ? { kind, explicit: !text.startsWith(' because'), arns: arn ? [arn] : [] } : undefined
+}
+
+export const onlyOperator = 'Only the operator of the installation can change guardrails. No key policy, IAM policy or grant can override them.'
+
 /** Unread stands for a single value that could not be read. @param {{ error: Error }} props */
-export const Unread = ({ error }) => html`<span title=${error.message}>${missingAction(error) ? `Needs ${missingAction(error)}` : 'Unknown'}</span>`
+export const Unread = ({ error }) => html`<span title=${error.message}>${guardrailIn(error.message) ? 'Denied by a guardrail' : missingAction(error) ? `Needs ${missingAction(error)}` : 'Unknown'}</span>`

@@ -21,8 +21,9 @@ const sentences = {
   DeleteHsm: ({ HsmId, ClusterId }) => ['Deletes ', HsmId, ' from ', ClusterId],
   DeleteNetworkInterface: ({ NetworkInterfaceId }) => ['Deletes the network interface ', NetworkInterfaceId],
   DeleteOpenIDConnectProvider: ({ OpenIDConnectProviderArn: arn }) => ['Removes the provider ', arn.slice(arn.indexOf('/') + 1)],
-  DeletePolicy: ({ PolicyArn }) => ['Deletes the policy ', nameIn(PolicyArn)],
+  DeletePolicy: ({ PolicyArn, PolicyId }) => ['Deletes the policy ', PolicyId ?? nameIn(PolicyArn)],
   DeletePolicyVersion: ({ PolicyArn, VersionId }) => ['Deletes version ', VersionId, ' of the policy ', nameIn(PolicyArn)],
+  DetachPolicy: ({ PolicyId, TargetId }) => ['Detaches the policy ', PolicyId, ' from ', TargetId],
   UntagResource: ({ TagKeys, TagKeyList }) => ['Removes these tags: ', (TagKeys ?? TagKeyList).join(', ')],
 }
 

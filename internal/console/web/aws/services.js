@@ -10,6 +10,7 @@ export const services = {
   cloudhsmv2: { signingName: 'cloudhsm', target: 'BaldrApiService' },
   cloudtrail: { signingName: 'cloudtrail', target: 'CloudTrail_20131101' },
   keyward: { signingName: 'keyward', target: 'Keyward' },
+  organizations: { signingName: 'organizations', target: 'AWSOrganizationsV20161128' },
   ec2: { signingName: 'ec2', version: '2016-11-15' },
   iam: { signingName: 'iam', version: '2010-05-08' },
   sts: { signingName: 'sts', version: '2011-06-15' },

@@ -37,17 +37,17 @@ export const suggestIn = type => ({ path, isName }) => {
   if (path[0] !== 'Statement') return isName ? plain(['Version', 'Id', 'Statement']) : plain(element === 'Version' ? ['2012-10-17'] : [])
   if (isName) {
     switch (element) {
-      case undefined: return plain([...elements, ...(type === 'IDENTITY_POLICY' ? [] : ['Principal']), ...(type === 'TRUST_POLICY' ? [] : ['Resource', 'NotResource'])])
+      case undefined: return plain([...elements, ...(type === 'IDENTITY_POLICY' || type === 'SERVICE_CONTROL_POLICY' ? [] : ['Principal']), ...(type === 'TRUST_POLICY' ? [] : ['Resource', 'NotResource'])])
       case 'Principal': return plain(['AWS', 'Service', 'Federated'])
       case 'Condition': return inner ? keysIn(type) : plain(operators)
     }
   }
   switch (element) {
-    case 'Effect': return plain(['Allow', 'Deny'])
+    case 'Effect': return plain(type === 'RESOURCE_CONTROL_POLICY' ? ['Deny'] : ['Allow', 'Deny'])
     case 'Action':
     case 'NotAction': return plain(type === 'TRUST_POLICY' ? assume : type === 'KEY_POLICY' ? ['kms:*', ...actions.filter(action => action.startsWith('kms:'))] : actions)
     case 'Principal': return inner === 'AWS' ? principals() : []
-    case 'Resource': return plain(type === 'KEY_POLICY' ? ['*'] : ['*', `arn:aws:kms:*:${session?.account}:key/*`])
+    case 'Resource': return plain(type === 'KEY_POLICY' ? ['*'] : ['*', `arn:aws:kms:*:${type === 'IDENTITY_POLICY' ? session?.account : '*'}:key/*`])
     default: return []
   }
 }

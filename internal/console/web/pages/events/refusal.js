@@ -1,10 +1,10 @@
 // Why policies denied a call: by the evaluation that keyward kept, or else by the policies as they are now.
 import { operation } from '../../aws/operation.js'
 import { Refusal } from '../../aws/client.js'
-import { Command } from '../../kit/copy.js'
+import { Command, Id } from '../../kit/copy.js'
 import { useRead } from '../../live.js'
 import { placeOf } from '../../places.js'
-import { Problem } from '../../problem.js'
+import { guardrailIn, onlyOperator, Problem } from '../../problem.js'
 import { html } from '../../vendor/preact.js'
 import { isDenial } from './outcome.js'
 
@@ -21,26 +21,54 @@ export function WhyRefused({ record }) {
   const { output, error } = useRead(!!AuthorizationId && operation('keyward', 'ExplainRefusal', { AuthorizationId }))
   if (!AuthorizationId && !isDenial(record.errorCode)) return
   const expired = error instanceof Refusal && error.code === 'ResourceNotFoundException'
+  const guardrails = guardrailsOf(record, output?.Reasons)
   return html`
     <section class="block why-refused" aria-label="Why it was denied">
       <h2>Why it was denied</h2>
+      ${guardrails.length > 0 && html`<${Guardrails} all=${guardrails} />`}
       ${!AuthorizationId || expired ? html`
         <p>
           ${expired ? 'The policy evaluation for this call is not available. Evaluations are kept for 24 hours.'
     : 'No policy evaluation was saved for this call. Evaluations are not saved when too many calls are denied in a short time, or when the denial was not caused by a policy.'}
         </p>
         <${AsOfNow} record=${record} />` : output ? html`
-        ${output.Reasons.map(reason => html`<${Reason} of=${reason} action=${output.ActionName} resource=${output.Resource} />`)}
+        ${output.Reasons.filter(reason => !guardrailKinds[reason.CheckType]).map(reason => html`<${Reason} of=${reason} action=${output.ActionName} resource=${output.Resource} />`)}
         <small>${output.Reasons.length ? 'These are the policies at the time of the call. They may have changed since.' : 'The evaluation does not identify the policy that denied the call.'}</small>`
     : html`<${Problem} error=${error} title="Cannot show the policy evaluation" />`}
     </section>`
 }
 
 /** @type {Record<string, string>} */
+const guardrailKinds = { SERVICE_CONTROL_POLICY: 'service', RESOURCE_CONTROL_POLICY: 'resource' }
+
+/** guardrailsOf returns the guardrails that denied a call. Its message names one even without an evaluation. @param {Props['record']} record @param {AWS.RefusalReason[]} [reasons] */
+function guardrailsOf(record, reasons = []) {
+  const found = reasons.filter(({ CheckType }) => guardrailKinds[CheckType]).map(({ CheckType, Explicit, Policies }) =>
+    ({ kind: guardrailKinds[CheckType], explicit: Explicit, arns: Policies.map(({ PolicyName }) => PolicyName) }))
+  if (!found.length) return [guardrailIn(record.errorMessage ?? '')].filter(one => !!one)
+
+  // A guardrail can be attached to both the root and the account.
+  return [...new Map(found.map(one => [JSON.stringify(one), one])).values()]
+}
+
+/** @param {{ all: ReturnType<typeof guardrailsOf> }} props */
+const Guardrails = ({ all }) => html`
+  <p><b>A guardrail of the organization denied this call.</b> ${onlyOperator}</p>
+  ${all.map(({ kind, explicit, arns }) => html`
+    <div>
+      <p>${explicit ? `Denied by a ${kind} control policy` : `Not allowed by any ${kind} control policy`}${arns.length ? `${explicit ? '' : ' among these'}:` : '.'}</p>
+      ${arns.map(arn => html`<p><${Id}>${arn}<//></p>`)}
+    </div>`)}`
+
+/** @type {Record<string, string>} */
 const policyKinds = { PRINCIPAL: 'identity policy', PERMISSIONS_BOUNDARY: 'permissions boundary', SESSION: 'session policy' }
 
 /** @param {{ of: AWS.RefusalReason, action: string, resource: string }} props */
 function Reason({ of: { CheckType, Explicit, Policies }, action, resource }) {
+  if (CheckType === 'CLOSED_ACCOUNT') {
+    return html`<p><b>The resource's account is closed.</b> Nobody can use its keys or roles until the operator of the installation reopens it.</p>`
+  }
+
   const kind = policyKinds[CheckType] ?? (resource.includes(':role/') ? 'trust policy' : 'key policy')
   const named = (/** @type {string} */ name) => html`the ${kind}${CheckType !== 'RESOURCE' && html` <code>${name}</code>`}`
   const whole = (/** @type {AWS.RefusalPolicy} */ { PolicyName, PolicyDocument }) => html`

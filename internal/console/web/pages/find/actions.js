@@ -23,6 +23,10 @@ export const places = [
     at: 'backups', page: 'Backups', menu: 'Actions',
     actions: { 'Copy backup to another region': '', Delete: 'remove', Restore: 'undelete', 'Disable expiration': '', 'Use cluster retention policy': '' },
   },
+  {
+    at: 'accounts', page: 'Accounts and guardrails', menu: 'Guardrail actions',
+    actions: { Edit: 'scp rcp', Attach: 'scp rcp', Detach: 'scp rcp', Delete: 'scp rcp' },
+  },
 ]
 
 /** Pages that create something. @type {{ text: string, parts: string[], also?: string }[]} */
@@ -38,6 +42,7 @@ export const creations = [
   { text: 'Revoke a person', parts: ['identity-providers'], also: 'end sessions leaves unblock' },
   { text: 'Create role', parts: ['roles'], also: 'new' },
   { text: 'Create policy', parts: ['policies'], also: 'new' },
+  { text: 'Create guardrail', parts: ['accounts'], also: 'new scp rcp service resource control policy organization' },
 ]
 
 /** Actions on the tabs of a key's page. @type {{ text: string, tab: string, also?: string }[]} */

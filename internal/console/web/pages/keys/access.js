@@ -41,7 +41,7 @@ function Allowed({ metadata: { KeyId, AWSAccountId } }) {
       actions=${html`<a class="button" href=${href('application', KeyId)}>Give an application this key</a>`} />
     ${rows && html`
       <small class="covers">
-        This list reflects explicit denies and permissions boundaries. “Conditional” means that access depends on the
+        This list reflects explicit denies, permissions boundaries and guardrails. “Conditional” means that access depends on the
         request, on a session’s name or tags, or on which user or role of another account calls. IAM policies in other accounts are not evaluated, and may
         restrict access further. Anyone who can assume a listed role can also use the key, as
         can <a href=${href('users')}>administrators</a> who take over a listed user or role. A principal with
