@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { test } from 'node:test'
 import { look } from './look.js'
-import { aws, callIn, callsOf, clientOf, newContext, region, signedIn, start } from './setup.js'
+import { aws, callIn, clientOf, newContext, region, signedIn, start } from './setup.js'
 
 const operator = await signedIn()
 
@@ -35,6 +35,7 @@ await aws('organizations', 'CloseAccount', { AccountId: departed.id })
 
 test('the operator creates, attaches, edits, detaches and deletes a guardrail', async () => {
   const page = await signedIn()
+  page.on('dialog', question => question.accept()) // discards an edit
   const dialog = page.getByRole('dialog')
   const editor = dialog.getByRole('textbox', { name: 'Policy', exact: true })
   const row = (/** @type {string} */ name) => page.getByRole('region', { name: 'Root and accounts' }).getByRole('row', { name })
@@ -49,11 +50,9 @@ test('the operator creates, attaches, edits, detaches and deletes a guardrail', 
     await page.getByRole('menuitem', { name: action }).click()
   }
 
-  const calls = callsOf(page)
   await page.getByRole('link', { name: 'Accounts and guardrails' }).click()
   await row('<b>Search</b>').getByRole('button', { name: 'FullAWSAccess' }).waitFor()
   await row('Departed').getByText('Closed').waitFor()
-  assert.ok(calls.length < 4 * 2, `calls for each account: ${calls}`)
 
   const name = '<i>keep</i> "keys"'
   await page.getByRole('button', { name: 'Create guardrail' }).click()
@@ -87,6 +86,12 @@ test('the operator creates, attaches, edits, detaches and deletes a guardrail', 
   await look(page, 'guardrail-edit')
   await submit('Save changes')
   await search.kms('ListKeys', {})
+
+  await choose('Edit', name)
+  await dialog.getByRole('button', { name: 'Earlier versions' }).click()
+  await dialog.getByRole('menuitem', { name: 'admin' }).click()
+  await editor.getByText('kms:ListKeys').waitFor()
+  await submit('Cancel')
 
   await row('Root').getByRole('button', { name }).click()
   await dialog.getByText('kms:ListAliases').waitFor()

@@ -7,7 +7,7 @@ import { isJson, pretty } from '../kit/json.js'
 import { Menu } from '../kit/menu.js'
 import { Notice } from '../kit/notice.js'
 import { fromNow, timeText } from '../kit/time.js'
-import { recordOf, userOf } from '../pages/events/events.js'
+import { lookupBy, recordOf, userOf } from '../pages/events/events.js'
 import * as session from '../session.js'
 import { html, useEffect, useState } from '../vendor/preact.js'
 import { PolicyField } from './field.js'
@@ -23,6 +23,7 @@ const maxPages = 4
  *
  * @typedef {object} Source
  * @property {string} of the ID or ARN of what has the policy
+ * @property {boolean} [byLookup] the events are found by their resource name, because GetHistory does not index such IDs
  * @property {(record: Record<string, any>) => string | undefined} savedBy returns the policy that a call stored, from the record of its event
  */
 
@@ -37,11 +38,13 @@ function plainForm(part, name) {
 const same = (a, b) => a === b || (isJson(a) && isJson(b) && JSON.stringify(plainForm(JSON.parse(a))) === JSON.stringify(plainForm(JSON.parse(b))))
 
 /** versionsOf returns the policies that the newest events stored. @param {Source} source */
-async function versionsOf({ of, savedBy }) {
+async function versionsOf({ of, byLookup, savedBy }) {
   const versions = /** @type {Version[]} */ ([])
   let NextToken = /** @type {string | undefined} */ (undefined)
   for (let page = 0; page < maxPages && versions.length <= most; page++) {
-    const events = /** @type {AWS.Output<'keyward', 'GetHistory'>} */ (await session.call(operation('keyward', 'GetHistory', { Resources: [of], NextToken }), address.region))
+    const events = /** @type {AWS.Output<'keyward', 'GetHistory'>} */ (await (byLookup
+      ? session.call(operation('keyward', 'FindEvents', { ...lookupBy('ResourceName', of), NextToken }), address.region)
+      : session.call(operation('keyward', 'GetHistory', { Resources: [of], NextToken }), address.region)))
     for (const event of events.Events) {
       const record = recordOf(event)
       const policy = !record.errorCode && savedBy(record)

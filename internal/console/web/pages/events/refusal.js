@@ -56,7 +56,7 @@ const Guardrails = ({ all }) => html`
   <p><b>A guardrail of the organization denied this call.</b> ${onlyOperator}</p>
   ${all.map(({ kind, explicit, arns }) => html`
     <div>
-      <p>${explicit ? `Denied by a ${kind} control policy` : `Not allowed by any ${kind} control policy`}${arns.length ? `${explicit ? '' : ' among these'}:` : '.'}</p>
+      <p>${explicit ? `Denied by a ${kind} control policy` : `No ${kind} control policy allowed the call`}${!arns.length ? '.' : explicit ? ':' : '. One of these would have to allow it:'}</p>
       ${arns.map(arn => html`<p><${Id}>${arn}<//></p>`)}
     </div>`)}`
 

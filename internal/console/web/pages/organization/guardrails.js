@@ -62,7 +62,7 @@ export function CreateGuardrail({ onClose }) {
   }
   const done = () => {
     onClose()
-    notify(`${Name} was created.`, 'It has no effect until you attach it.')
+    notify(`${Name} was created.`)
   }
   return html`
     <${ActionDialog} title="Create guardrail" submit="Create guardrail" onCancel=${onClose} onDone=${done}
@@ -72,6 +72,7 @@ export function CreateGuardrail({ onClose }) {
       <${TextField} label="Description" value=${Description} onInput=${setDescription} maxlength=${512} />
       <${SelectField} label="Type" value=${Type} onInput=${choose} options=${typeOptions} />
       <${PolicyField} type=${Type} label="Policy" value=${text} onInput=${setText} />
+      <p>The guardrail has no effect until you attach it.</p>
     <//>`
 }
 
@@ -91,7 +92,7 @@ function EditContent({ guardrail, targets, stored, onClose }) {
     <${ActionDialog} title=${`Edit ${guardrail.Name}`} submit="Save changes" operations=${[update]}
       changed=${edit.changed} why=${edit.why} onCancel=${onClose} onDone=${onClose}>
       <${Impact} some=${guardrail.targets} all=${targets} />
-      <${StoredPolicyField} type=${guardrail.Type} label="Policy" ...${{ edit, savedBy }} of=${guardrail.Id} />
+      <${StoredPolicyField} type=${guardrail.Type} label="Policy" ...${{ edit, savedBy }} of=${guardrail.Id} byLookup />
     <//>`
 }
 

@@ -1,7 +1,7 @@
 // The page of the installation's accounts and guardrails.
-import { operation } from '../../aws/operation.js'
-import { Refusal } from '../../aws/client.js'
 import { CommandFor } from '../../action.js'
+import { Refusal } from '../../aws/client.js'
+import { operation } from '../../aws/operation.js'
 import { Button } from '../../kit/button.js'
 import { Menu } from '../../kit/menu.js'
 import { Status } from '../../kit/status.js'
@@ -86,20 +86,20 @@ const targetColumns = (guardrails, view) => [
   {
     name: 'Name',
     value: row => row.Name,
-    cell: row => html`${row.Name || '-'}${row.isManagement && html`<small>Management account, exempt from guardrails</small>`}`,
+    cell: row => (row.isManagement ? html`${row.Name || 'Management account'}<small>Exempt from guardrails</small>` : row.Name || '-'),
   },
   { name: 'ID', value: row => row.Id },
   {
     name: 'Status',
     value: row => row.status,
-    cell: ({ status }) => (status ? html`<${Status} is=${status === 'Closed' ? 'cutOff' : 'well'}>${status}<//>` : '-'),
+    cell: ({ status }) => status && html`<${Status} is=${status === 'Closed' ? 'cutOff' : 'well'}>${status}<//>`,
   },
   ...Object.entries(types).map(([type, name]) => {
     const of = (/** @type {Target} */ row) => guardrails.filter(one => one.Type === type && one.targets.includes(row))
     return {
       name: `${name}s`,
       value: (/** @type {Target} */ row) => of(row).map(({ Name }) => Name),
-      cell: (/** @type {Target} */ row) => (of(row).length ? of(row).map(view) : '-'),
+      cell: (/** @type {Target} */ row) => of(row).length > 0 && html`<div data-label=${`${name}s`}>${of(row).map(view)}</div>`,
     }
   }),
 ]

@@ -13,6 +13,8 @@ export const types = { SERVICE_CONTROL_POLICY: 'SCP', RESOURCE_CONTROL_POLICY: '
 /** This RCP is attached everywhere, cannot be detached and has no effect, so the page omits it. */
 const fullRCP = 'p-RCPFullAWSAccess'
 
+const collator = new Intl.Collator(undefined, { numeric: true })
+
 /** useOrganization reads attachments by policy, because policies are usually fewer than accounts. */
 export function useOrganization() {
   const roots = useRead(operation('organizations', 'ListRoots'))
@@ -29,7 +31,7 @@ export function useOrganization() {
   const members = accounts.output.Accounts.map(({ Id, Name, State }) => ({
     Id, Name, isManagement: Id === session?.account, status: State === 'CLOSED' ? 'Closed' : 'Active',
   }))
-  members.sort((a, b) => Number(b.isManagement) - Number(a.isManagement) || nameOf(a).localeCompare(nameOf(b)))
+  members.sort((a, b) => Number(b.isManagement) - Number(a.isManagement) || collator.compare(nameOf(a), nameOf(b)))
   /** @type {Target[]} */
   const targets = [{ ...roots.output.Roots[0], isRoot: true }, ...members]
 
