@@ -8,13 +8,13 @@ import { Icon } from './icon.js'
  * @property {string | false} [why] why it cannot be chosen now
  */
 
-/** An action that the reader looked for. The page at the address has a menu with it. @type {{ text: string, page: string } | null} */
+/** An action that the reader looked for. The page at the address has a menu with it. @type {{ text: string, menu: string, page: string } | null} */
 let offered = null
 const offers = new EventTarget()
 
-/** offerAction opens the menu that has an action, as soon as the page shows one. @param {string} text */
-export function offerAction(text) {
-  offered = { text, page: location.hash }
+/** offerAction opens the menu that has an action, as soon as the page shows one. @param {{ text: string, menu: string }} action */
+export function offerAction(action) {
+  offered = { ...action, page: location.hash }
   queueMicrotask(() => offers.dispatchEvent(new Event('offer'))) // a dialog that closes gives the focus back first
 }
 
@@ -36,7 +36,8 @@ export function Menu({ label, items, plain }) {
   }
   useEffect(() => {
     const follow = () => {
-      const item = offered?.page === location.hash ? items.findIndex(({ text }) => text === offered?.text) : -1
+      // The previous page may still be shown, and have an action of the same name.
+      const item = offered?.page === location.hash && offered.menu === label ? items.findIndex(({ text }) => text === offered?.text) : -1
       if (item < 0) return
       offered = null
       show(item)

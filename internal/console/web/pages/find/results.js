@@ -13,7 +13,7 @@ import { keyStates } from '../keys/status.js'
 import { creations, onKeys, places } from './actions.js'
 
 /**
- * @typedef {import('../../kit/combobox.js').Option & { href: string, action?: string }} Result action is in a menu of the page
+ * @typedef {import('../../kit/combobox.js').Option & { href: string, action?: { text: string, menu: string } }} Result action is in a menu of the page
  * @typedef {{ title: string, options: Result[] }} Group
  * @typedef {Result & { words: string }} Candidate words that the typed ones are compared with
  */
@@ -38,7 +38,7 @@ export function ownResults(text) {
     id: text.replaceAll(' ', '-'), text, detail: 'Key details page', href: kind === 'keys' && shown ? href('keys', id, tab) : href('keys'), words: `${text} ${also}`,
   }))
   const actions = places.flatMap(({ at, page, menu, actions }) => Object.entries(actions).map(([text, also]) => ({
-    id: `${at}-${text.replaceAll(' ', '-')}`, text, detail: `${page} › ${menu}`, href: kind === at && shown ? href(at, id) : href(at), action: text,
+    id: `${at}-${text.replaceAll(' ', '-')}`, text, detail: `${page} › ${menu}`, href: kind === at && shown ? href(at, id) : href(at), action: { text, menu },
     words: `${text} ${also} ${page} ${menu}`,
   })))
   const others = Object.entries(regions).filter(([id]) => id !== address.region)
