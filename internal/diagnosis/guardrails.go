@@ -8,10 +8,10 @@ import (
 	"keyward/internal/base/terminal"
 )
 
-// byGuardrail matches the end of AWS's messages about service and resource control policies. The
+// byGuardrail matches AWS's messages about service and resource control policies. The
 // submatch is the ID of the policy that denies.
 var byGuardrail = regexp.MustCompile(
-	`(?:in a (?:service|resource) control policy(?:: \S+/(p-\w+))?|no service control policy allows the \S+ action)$`)
+	`in a (?:service|resource) control policy(?:: \S+/(p-\w+))?|no service control policy allows`)
 
 // judgeGuarded takes a streak that a guardrail has denied. The key's account cannot see changes to
 // guardrails, so only a new decision shows that one is gone.

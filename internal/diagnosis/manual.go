@@ -43,6 +43,7 @@ var manualSections = map[string]string{
 	lockedKeyID:            ManualLockedKey,
 	"calls-refused":        troubleshooting + "request-errors.md",
 	"calls-fail":           troubleshooting + "request-errors.md",
+	"calls-guardrail":      troubleshooting + "request-errors.md#accessdeniedexception",
 	"calls-denied":         troubleshooting + "request-errors.md#accessdeniedexception",
 	"calls-inactive-key":   troubleshooting + "request-errors.md#authentication-errors",
 	"calls-alias":          troubleshooting + "request-errors.md#notfoundexception",

@@ -47,6 +47,9 @@ func (s *Common) asPower(row operation.Row) operation.Row {
 
 // isPower reports whether an action, such as "keyward:ReadTrail", is a power of the installation.
 func (s *Common) isPower(action string) bool {
+	if name, ok := strings.CutPrefix(strings.ToLower(action), "organizations:"); ok {
+		return name != "describeorganization"
+	}
 	return slices.ContainsFunc(s.rows, func(row operation.Row) bool {
 		return !row.InAccount && strings.EqualFold(action, SigningName+":"+row.Name)
 	})

@@ -19,7 +19,7 @@ type ExplainRefusalOutput struct {
 
 // RefusalReason is a check that the request failed.
 type RefusalReason struct {
-	CheckType *string         // RESOURCE, PRINCIPAL, PERMISSIONS_BOUNDARY or SESSION
+	CheckType *string         // see iamtoolbox.Reason
 	Explicit  *bool           // a statement denied the request; otherwise none allowed it
 	Policies  []RefusalPolicy // the denying policies if Explicit, otherwise all policies of the check
 }

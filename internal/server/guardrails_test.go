@@ -108,6 +108,11 @@ func TestGuardrailsBindCachedCredentials(t *testing.T) {
 	must.Do(t, p.attach(rcp, strangerAccount))
 	p.wantDenial(p.encrypt(p.adminConfig()), "with an explicit deny in a resource control policy")
 
+	_, err = sts.NewFromConfig(p.adminConfig()).AssumeRole(ctx, &sts.AssumeRoleInput{
+		RoleArn: aws.String(arn.IAM(strangerAccount, "role/missing")), RoleSessionName: aws.String("test"),
+	})
+	p.wantDenial(err, "with an explicit deny in a resource control policy")
+
 	must.Do(t, p.encrypt(p.repairSession()))
 	examination := must.Get(p.openSession(p.adminConfig(), strangerAccount, nil))
 	must.Get(kms.NewFromConfig(examination).ListKeys(ctx, nil))
@@ -140,6 +145,11 @@ func TestCorruptedGuardrailDenies(t *testing.T) {
 			must.Get(p.admin.ListKeys(t.Context(), nil))
 
 			if strings.HasSuffix(name, "policy") {
+				in := organizations.ListPoliciesForTargetInput{Filter: scpType, TargetId: aws.String(strangerAccount)}
+				if listed := must.Get(p.api.ListPoliciesForTarget(t.Context(), &in)).Policies; len(listed) != 2 {
+					t.Errorf("%d policies are listed, so the operator cannot find the corrupted one", len(listed))
+				}
+
 				must.Do(t, p.detach(scp, strangerAccount))
 				must.Do(t, p.encrypt(p.strangers))
 			}

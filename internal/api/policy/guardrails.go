@@ -40,8 +40,8 @@ type Level struct {
 	Closed bool
 }
 
-// levels returns the levels above the principals and resources of an account. g may be nil.
-func (g *Guardrails) levels(account string) (all [2]Level) {
+// Levels returns the guardrails that bind an account: the root's, and then its own. g may be nil.
+func (g *Guardrails) Levels(account string) (all [2]Level) {
 	switch {
 	case g == nil:
 		return all
@@ -55,7 +55,7 @@ func (g *Guardrails) levels(account string) (all [2]Level) {
 }
 
 // IsClosed reports whether an account is closed. g may be nil.
-func (g *Guardrails) IsClosed(account string) bool { return g.levels(account)[1].Closed }
+func (g *Guardrails) IsClosed(account string) bool { return g.Levels(account)[1].Closed }
 
 // IsGuardrail reports whether policies of the kind belong to the organization.
 func (k Kind) IsGuardrail() bool { return k == ServiceControl || k == ResourceControl }
@@ -82,7 +82,7 @@ func (e *evaluation) principalLevels() (none [2]Level) {
 	if isOperator && (hasPrefixFold(e.Action, "keyward:") || hasPrefixFold(e.Action, "organizations:")) {
 		return none
 	}
-	return g.levels(e.principal.Account)
+	return g.Levels(e.principal.Account)
 }
 
 // resourceLevels returns the levels whose RCPs bind the request. Of keyward's services, only KMS and STS
@@ -96,9 +96,9 @@ func (e *evaluation) resourceLevels() (none [2]Level) {
 	}
 
 	if e.foreign {
-		return e.principal.Guardrails.levels(e.Account)
+		return e.principal.Guardrails.Levels(e.Account)
 	}
-	return e.principal.Guardrails.levels(e.principal.Account)
+	return e.principal.Guardrails.Levels(e.principal.Account)
 }
 
 // guardrailDenial returns the refusal by an explicit deny in a guardrail, or by a closed account.

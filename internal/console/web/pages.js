@@ -86,7 +86,7 @@ export const navigation = [
   {
     title: 'Installation',
     items: [
-      { text: 'Accounts and guardrails', at: 'accounts', needs: 'keyward:ListAccounts' },
+      { text: 'Accounts and guardrails', at: 'accounts', needs: 'organizations:ListAccounts' },
       { text: 'Seals', at: 'seals', needs: 'keyward:ListSeals' },
     ],
   },

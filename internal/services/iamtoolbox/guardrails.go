@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"keyward/internal/api/policy"
-	"keyward/internal/base/arn"
 )
 
 // Only the management account may read guardrails, so explanations have their ARNs but not their
@@ -18,13 +17,7 @@ type level struct {
 	policies []*policy.Policy
 }
 
-// resourceOwner returns the resource's account. For the role of another account, only the ARN has it.
-func resourceOwner(r *policy.Request) string {
-	if name, err := arn.Parse(r.Resource); err == nil && r.Account == "" && arn.IsAccount(name.Account) {
-		return name.Account
-	}
-	return cmp.Or(r.Account, r.Principal.Account)
-}
+func resourceOwner(r *policy.Request) string { return cmp.Or(r.Account, r.Principal.Account) }
 
 // levelsOf returns a level for each check of a kind, in the order of policy.Checks.
 func levelsOf(r *policy.Request, kind policy.Kind) []level {
@@ -37,9 +30,10 @@ func levelsOf(r *policy.Request, kind policy.Kind) []level {
 
 	prefix := "arn:aws:organizations::" + g.Management
 	organization, _, _ := strings.Cut(r.Principal.Organization, "/")
+	levels := g.Levels(account)
 	all := []level{
-		{prefix + ":root/" + strings.TrimSuffix(r.Principal.Organization, "/"), attached(g.Root)},
-		{prefix + ":account/" + organization + "/" + account, attached(g.Accounts[account])},
+		{prefix + ":root/" + strings.TrimSuffix(r.Principal.Organization, "/"), attached(levels[0])},
+		{prefix + ":account/" + organization + "/" + account, attached(levels[1])},
 	}
 	return slices.DeleteFunc(all, func(l level) bool { return len(l.policies) == 0 })
 }
@@ -55,11 +49,10 @@ func (x *explainer) addGuardrails(checks []policy.Check) (visible []policy.Check
 			continue
 		}
 
-		// A request without Account was evaluated with the caller's RCPs, which do not apply to the role.
 		foreign := c.Kind == policy.ResourceControl && resourceOwner(r) != r.Principal.Account
 		position := seen[c.Kind]
 		seen[c.Kind]++
-		if foreign && (r.Account == "" || c.Effect != policy.CheckDenies) {
+		if foreign && c.Effect != policy.CheckDenies {
 			continue
 		}
 

@@ -75,7 +75,7 @@ func TestGuardrails(t *testing.T) {
 		name := arn.Scope{Account: account, Region: "us-east-1"}.Key("1")
 		return policy.Request{Action: "kms:Encrypt", Resource: name, Account: account, AcrossAccounts: true}
 	}
-	foreignRole := policy.Request{Action: "sts:AssumeRole", Resource: arn.IAM(otherTeam, "role/ops")}
+	foreignRole := policy.Request{Action: "sts:AssumeRole", Resource: arn.IAM(otherTeam, "role/ops"), Account: otherTeam}
 
 	for name, c := range map[string]struct {
 		request          policy.Request

@@ -231,12 +231,28 @@ func (o *organization) summaries(
 	}
 
 	policies, err := o.policies(ctx, t)
+	if target != nil {
+		policies = attachedOf(policies, t.kind, target)
+	}
+
 	for _, p := range policies {
-		if target == nil || slices.Contains(*target.Attached(t.kind), p.ID) {
-			all = append(all, o.summary(p))
-		}
+		all = append(all, o.summary(p))
 	}
 	return all, err
+}
+
+// attachedOf includes corrupted and lost policies, because they deny everything until they are detached.
+func attachedOf(
+	intact []*identity.ControlPolicy, kind policy.Kind, target *identity.Target,
+) (attached []*identity.ControlPolicy) {
+	for _, id := range *target.Attached(kind) {
+		p := &identity.ControlPolicy{ID: id, Kind: kind, Name: "corrupted or missing"}
+		if n := slices.IndexFunc(intact, func(p *identity.ControlPolicy) bool { return p.ID == id }); n >= 0 {
+			p = intact[n]
+		}
+		attached = append(attached, p)
+	}
+	return attached
 }
 
 func policyID(p types.PolicySummary) string { return *p.Id }

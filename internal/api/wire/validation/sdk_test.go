@@ -26,7 +26,7 @@ import (
 // rules. AWS publishes no bounds for SourceArnType.
 var free = []string{
 	"Boolean", "BooleanType", "DateType", "DryRunModifierList", "EncryptionContextType", "GrantOperationList", "NullableBooleanType",
-	"SourceArnType", "TagKeyList", "TagList",
+	"SourceArnType", "TagKeyList", "TagKeys", "TagList", "Tags",
 	"allUsers", "booleanType", "clientIDListType", "entityListType", "policyDescriptorListType", "serviceName", "thumbprintListType",
 	"ExcludeCompliantResources", "IncludeComplianceDetails", "ResourcesPerPage", "TagsPerPage",
 }

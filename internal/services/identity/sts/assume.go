@@ -174,12 +174,17 @@ func (s sessions) assumableRole(ctx context.Context, c *operation.Call, in *sts.
 		return role, err
 	}
 	if role == nil || role.Account != c.Scope.Account {
-		// A role of another account is explained like a missing one: by the caller's own policies.
+		// A role of another account is explained like a missing one: by the caller's own policies, and guardrails.
 		account, _ := roleAccount(*in.RoleArn) // assumeRole has checked the ARN
 		denied = &policy.Request{
 			Principal: c.Principal, Action: denied.Action, Resource: *in.RoleArn, Context: c.Globals(c.Principal, account, keysFor(&identity.Entity{})),
+			Account: account,
 		}
 	}
+	if d := policy.Evaluate(denied); d.By.Kind.IsGuardrail() {
+		return nil, c.Refuse(iam.AccessDenied("%s", d.Message(denied, "resource: "+denied.Resource)), denied)
+	}
+
 	// Like AWS, give no reason: the role may belong to another account.
 	return nil, c.Refuse(iam.AccessDenied("User: %s is not authorized to perform: %s on resource: %s", c.Caller.ARN, denied.Action, denied.Resource), denied)
 }
