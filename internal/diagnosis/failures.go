@@ -8,6 +8,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	kmstypes "github.com/aws/aws-sdk-go-v2/service/kms/types"
 
+	"keyward/internal/api/policy"
 	"keyward/internal/services/keystore"
 )
 
@@ -65,6 +66,7 @@ type Rights struct {
 type Decision struct {
 	Allowed bool
 	By      string
+	Reason  policy.Reason
 }
 
 // Denied reports whether the call was refused for a lack of permission.

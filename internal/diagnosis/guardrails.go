@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 
+	"keyward/internal/api/policy"
 	"keyward/internal/base/terminal"
 )
 
@@ -17,7 +18,7 @@ var byGuardrail = regexp.MustCompile(
 // guardrails, so only a new decision shows that one is gone.
 func (k *FailingKey) judgeGuarded(s *streak) cause {
 	switch now := k.rights(s.Principal, s.Name).Now; {
-	case !k.Worked(s.Principal, s.Name):
+	case !k.Worked(s.Principal, s.Name), now.Value.Reason == policy.ClosedAccount:
 		return guarded
 	case now.Known() && now.Value.Allowed:
 		return guarded // it was detached, or denies only some of the caller's requests
