@@ -181,7 +181,7 @@ func (s *Seeder) Apply(ctx context.Context) error {
 			return s.failed(k.line("aliases"), "key "+k.ID, err)
 		}
 	}
-	return s.applyGuardrails(ctx) // last, because they may deny the other changes
+	return s.applyGuardrails(ctx)
 }
 
 // failed returns the error for a thing in the file that could not be created or changed.

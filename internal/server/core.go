@@ -11,6 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"keyward/internal/api/operation"
+	"keyward/internal/api/policy"
 	"keyward/internal/api/traffic"
 	"keyward/internal/api/wire"
 	"keyward/internal/api/wire/httpserver"
@@ -41,6 +42,7 @@ import (
 	"keyward/internal/services/identity/sts"
 	"keyward/internal/services/keystore"
 	"keyward/internal/services/kms"
+	"keyward/internal/services/kms/access"
 	"keyward/internal/services/kms/material"
 	"keyward/internal/services/network"
 	"keyward/internal/services/organizations"
@@ -215,7 +217,7 @@ func (i *core) openIdentity() {
 		DevAccessKeyID: i.common.DevAccessKeyID,
 		FromWebsite:    i.fromWebsite,
 
-		GuardsFirstAccount: i.common.Dev,
+		GuardrailTest: policy.GuardrailTest{Enabled: i.common.Dev, SetupAgent: "app/" + access.SetupAppID},
 	})
 	i.background(i.work.WhileOpen(func(ctx context.Context) {
 		i.identity.Run(ctx, func(err error) { i.common.Log.Error("storing the last uses of access keys failed", "error", err) })

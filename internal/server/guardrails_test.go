@@ -18,6 +18,8 @@ import (
 	"keyward/internal/installation/horizon"
 	"keyward/internal/keywardtest/must"
 	"keyward/internal/operator"
+	"keyward/internal/services/identity"
+	"keyward/internal/storage/sqlstore"
 )
 
 const (
@@ -123,6 +125,37 @@ func TestGuardrailsBindCachedCredentials(t *testing.T) {
 	must.Do(t, p.encrypt(session))
 }
 
+func (p *platform) corrupt(statement string) {
+	db := must.Get(sql.Open("sqlite", "file:"+p.data.Dir.DatabasePath()+"?_pragma=busy_timeout(10000)"))
+	must.Get(db.ExecContext(p.Context(), statement))
+	must.Do(p, db.Close())
+	p.identity.ForgetAll()
+}
+
+func TestRepairedAccountRecord(t *testing.T) {
+	p := newPlatform(t)
+	ctx, db := t.Context(), p.data.DB
+	must.Get(p.api.CloseAccount(ctx, &organizations.CloseAccountInput{AccountId: aws.String(strangerAccount)}))
+
+	loseClosure := func() (bad []sqlstore.BadRow) {
+		p.corrupt(`UPDATE org_target SET closed_ms = 0`)
+		must.Do(t, db.CheckRows(ctx, func(row sqlstore.BadRow) { bad = append(bad, row) }))
+		return bad
+	}
+	record := func() *identity.Target { return must.Get(p.identity.Target(ctx, strangerAccount)) }
+
+	must.Do(t, db.RemoveRows(ctx, nil, loseClosure()))
+	if record().Closed.IsZero() {
+		t.Fatal("removing the record has reopened the account")
+	}
+
+	until := time.Now().Add(24 * time.Hour)
+	must.Do(t, db.AcceptRows(ctx, nil, loseClosure(), until))
+	if !record().HoldsDeletions(until.Add(-time.Minute)) || record().HoldsDeletions(until.Add(time.Minute)) {
+		t.Errorf("after accepting the record, it is %+v", record())
+	}
+}
+
 func TestCorruptedGuardrailDenies(t *testing.T) {
 	for name, statement := range map[string]string{
 		"edited policy":  `UPDATE org_policy SET description = 'edited'`,
@@ -136,12 +169,12 @@ func TestCorruptedGuardrailDenies(t *testing.T) {
 			must.Do(t, p.attach(scp, strangerAccount))
 			must.Do(t, p.encrypt(p.strangers))
 
-			db := must.Get(sql.Open("sqlite", "file:"+p.data.Dir.DatabasePath()+"?_pragma=busy_timeout(10000)"))
-			must.Get(db.ExecContext(t.Context(), statement))
-			must.Do(t, db.Close())
-			p.identity.ForgetAll()
-
-			p.wantDenial(p.encrypt(p.strangers), "service control policy")
+			p.corrupt(statement)
+			if name == "edited target" { // the account counts as closed
+				p.refusedWith("UnrecognizedClientException", p.encrypt(p.strangers))
+			} else {
+				p.wantDenial(p.encrypt(p.strangers), "service control policy")
+			}
 			must.Get(p.admin.ListKeys(t.Context(), nil))
 
 			if strings.HasSuffix(name, "policy") {

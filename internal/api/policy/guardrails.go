@@ -9,14 +9,20 @@ import "strings"
 type Guardrails struct {
 	// Management is the management account. No SCP binds its principals, and no RCP its resources.
 	Management string
-	// BindsManagement makes an exception for the guardrails that are attached directly to that account,
-	// because the applications under test run there. At AWS, they have no effect.
-	BindsManagement bool
+	Test       GuardrailTest
 
 	Root     Level
 	Accounts map[string]Level
 
 	onlyResources bool // see OnResources
+}
+
+// GuardrailTest lets the guardrails that are attached directly to the management account bind it,
+// because the applications under test run there. At AWS, they have no effect.
+type GuardrailTest struct {
+	Enabled bool
+	// SetupAgent is part of the user agent of keyward's own calls, such as those for a seed file.
+	SetupAgent string
 }
 
 // OnResources returns the guardrails that bind a request whoever makes it. g may be nil.
@@ -47,7 +53,7 @@ func (g *Guardrails) Levels(account string) (all [2]Level) {
 		return all
 	case account != g.Management:
 		return [2]Level{g.Root, g.Accounts[account]}
-	case g.BindsManagement:
+	case g.Test.Enabled:
 		return [2]Level{1: g.Accounts[account]}
 	default:
 		return all
@@ -76,13 +82,27 @@ func (e *evaluation) principalLevels() (none [2]Level) {
 	if g == nil || g.onlyResources || e.principal.withoutIAMPolicies() {
 		return none
 	}
+	return e.levels(e.principal.Account)
+}
 
-	// With BindsManagement, testers must still be able to move the clock, and to detach a guardrail.
-	isOperator := e.principal.Account == g.Management
-	if isOperator && (hasPrefixFold(e.Action, "keyward:") || hasPrefixFold(e.Action, "organizations:")) {
+// levels is like Guardrails.Levels. In a GuardrailTest, it leaves out what would keep testers from
+// setting up a test, moving the clock or detaching a guardrail.
+func (e *evaluation) levels(account string) (none [2]Level) {
+	g := e.principal.Guardrails
+	if g == nil || !g.Test.Enabled || account != g.Management || e.principal.Account != account {
+		return g.Levels(account)
+	}
+
+	if hasPrefixFold(e.Action, "keyward:") || hasPrefixFold(e.Action, "organizations:") {
 		return none
 	}
-	return g.Levels(e.principal.Account)
+	if e.Context != nil {
+		agent, _ := e.Context.Lookup("aws:useragent")
+		if len(agent) > 0 && strings.Contains(agent[0], g.Test.SetupAgent) {
+			return none
+		}
+	}
+	return g.Levels(account)
 }
 
 // resourceLevels returns the levels whose RCPs bind the request. Of keyward's services, only KMS and STS
@@ -96,9 +116,9 @@ func (e *evaluation) resourceLevels() (none [2]Level) {
 	}
 
 	if e.foreign {
-		return e.principal.Guardrails.Levels(e.Account)
+		return e.levels(e.Account)
 	}
-	return e.principal.Guardrails.Levels(e.principal.Account)
+	return e.levels(e.principal.Account)
 }
 
 // guardrailDenial returns the refusal by an explicit deny in a guardrail, or by a closed account.

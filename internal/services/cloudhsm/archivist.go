@@ -1,6 +1,7 @@
 package cloudhsm
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -81,28 +82,31 @@ func (a *archivist) maintainBackups(ctx context.Context, found func(scope arn.Sc
 func (a *archivist) ageBackup(
 	ctx context.Context, b *Backup, horizon time.Time, to types.BackupState, removal time.Time,
 ) error {
-	var held bool
-	err := a.store.Change(ctx, nil, func(tx Tx) (err error) {
-		held, err = tx.HoldsDeletions(b.Scope.Account, horizon)
-		return err
+	err := a.updateBackup(ctx, b, func(tx Tx, b *Backup) error {
+		if held, err := tx.HoldsDeletions(b.Scope.Account, horizon); held || err != nil {
+			return cmp.Or(err, errHeld)
+		}
+		return b.enter(to, removal)
 	})
-	if held || err != nil {
-		return err
+	if errors.Is(err, errHeld) {
+		return nil
 	}
 
 	if to == types.BackupStateDeleted {
-		defer a.wake() // to delete its contents
+		a.wake() // to delete its contents
 	}
-	return a.updateBackup(ctx, b, func(b *Backup) error { return b.enter(to, removal) })
+	return err
 }
+
+var errHeld = errors.New("the deletions of the account are suspended")
 
 // updateBackup changes a backup's record. If the record has changed since b was read, it does nothing; the next run
 // decides again.
-func (a *archivist) updateBackup(ctx context.Context, b *Backup, fn func(*Backup) error) error {
+func (a *archivist) updateBackup(ctx context.Context, b *Backup, fn func(Tx, *Backup) error) error {
 	var next Backup
 	err := a.store.Change(ctx, nil, func(tx Tx) error {
 		next = *b
-		if err := fn(&next); err != nil {
+		if err := fn(tx, &next); err != nil {
 			return err
 		}
 		return tx.UpdateBackup(&next)
@@ -148,10 +152,10 @@ func (a *archivist) copyContent(ctx context.Context, b *Backup, now time.Time) e
 	}
 	if errors.As(err, new(*BadBackup)) {
 		a.log.Warn("a backup cannot be copied", "backup", b.SourceBackup, "error", err)
-		return a.updateBackup(ctx, b, func(b *Backup) error { return b.enter(types.BackupStateDeleted, now.Add(deletedRetention)) })
+		return a.updateBackup(ctx, b, func(_ Tx, b *Backup) error { return b.enter(types.BackupStateDeleted, now.Add(deletedRetention)) })
 	}
 	if err != nil {
 		return fmt.Errorf("copying backup %s: %w", b.SourceBackup, err)
 	}
-	return a.updateBackup(ctx, b, func(b *Backup) error { return b.enter(types.BackupStateReady, time.Time{}) })
+	return a.updateBackup(ctx, b, func(_ Tx, b *Backup) error { return b.enter(types.BackupStateReady, time.Time{}) })
 }

@@ -199,7 +199,7 @@ func (u *curator) discard(ctx context.Context, b *Backup, used []*Backup) error 
 
 // list makes a hidden backup a READY one that the API shows.
 func (u *curator) list(ctx context.Context, b *Backup, kind Kind) error {
-	return u.archivist.updateBackup(ctx, b, func(b *Backup) error {
+	return u.archivist.updateBackup(ctx, b, func(_ Tx, b *Backup) error {
 		b.Kind, b.State = kind, types.BackupStateReady
 		return nil
 	})

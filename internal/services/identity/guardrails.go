@@ -2,6 +2,7 @@ package identity
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -54,6 +55,9 @@ func (p *ControlPolicy) ARN(management, organization string) string {
 
 // RootTarget is the Target.ID of the organization's root, whose own ID can change.
 const RootTarget = "root"
+
+// DefaultAccessRole is the usual Target.AccessRole.
+const DefaultAccessRole = "OrganizationAccountAccessRole"
 
 // Target is what the organization knows about an account or its root. It lists its own policies, so that
 // a corrupted or deleted policy fails closed, and only where it is attached.
@@ -166,7 +170,7 @@ func (s *Service) readGuardrails(ctx context.Context, from Reader) (_ *policy.Gu
 		stored:       map[string]*ControlPolicy{FullAWSAccess.ID: FullAWSAccess},
 		compiled:     make(map[string]*policy.Policy),
 	}
-	b.BindsManagement = s.config.GuardsFirstAccount
+	b.Test = s.config.GuardrailTest
 	if s.config.FirstAccount != nil {
 		b.Management = s.config.FirstAccount()
 	}
@@ -179,12 +183,14 @@ func (s *Service) readGuardrails(ctx context.Context, from Reader) (_ *policy.Gu
 	}
 	for _, record := range corrupted {
 		id := record.ID()
-		if _, err := from.Account(ctx, id); err != nil {
+		if _, err := from.Account(ctx, id); errors.Is(err, fault.ErrNotFound) {
 			id = RootTarget // the ID itself may be corrupted
+		} else if fault.UnlessNoProof(err) != nil {
+			return nil, false, err
 		}
 
 		unknown := []string{"the corrupted record of " + id}
-		b.add(&Target{ID: id, SCPs: unknown, RCPs: unknown})
+		b.add(&Target{ID: id, SCPs: unknown, RCPs: unknown, Closed: s.Now()}) // it may have been closed
 	}
 	return b.Guardrails, !b.incomplete, nil
 }
@@ -198,7 +204,7 @@ type guardrailBuilder struct {
 }
 
 func (b *guardrailBuilder) add(t *Target) {
-	level := policy.Level{Closed: !t.Closed.IsZero()}
+	level := policy.Level{Closed: !t.Closed.IsZero() && t.ID != b.Management}
 
 	if !slices.Equal(t.SCPs, []string{FullAWSAccess.ID}) {
 		for _, id := range t.SCPs {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"keyward/internal/api/audit"
+	"keyward/internal/api/policy"
 	"keyward/internal/api/sigv4"
 	"keyward/internal/base/fault"
 	"keyward/internal/base/rootkey"
@@ -38,8 +39,8 @@ type Config struct {
 	FromWebsite func(*sigv4.Request) bool
 	// AbsentAccounts lets trust policies name principals of accounts that do not exist. Only installations for tests may set it.
 	AbsentAccounts bool
-	// GuardsFirstAccount sets policy.Guardrails.BindsManagement. Only installations for tests may set it.
-	GuardsFirstAccount bool
+	// GuardrailTest is policy.Guardrails.Test. Only installations for tests may enable it.
+	GuardrailTest policy.GuardrailTest
 }
 
 // Service authenticates requests, and reads and changes records. It may be used concurrently.

@@ -23,8 +23,6 @@ import (
 	"keyward/internal/services/identity"
 )
 
-const defaultAccessRole = "OrganizationAccountAccessRole"
-
 // member is an account with what the organization knows about it.
 type member struct {
 	*identity.Account
@@ -91,7 +89,7 @@ func (s *Service) createAccount(
 	account := &identity.Account{ID: newAccountID(), Name: *in.AccountName, Created: s.identity.Now()}
 	target := identity.NewTarget(account.ID)
 	target.Email = *in.Email
-	target.AccessRole = cmp.Or(aws.ToString(in.RoleName), defaultAccessRole)
+	target.AccessRole = cmp.Or(aws.ToString(in.RoleName), identity.DefaultAccessRole)
 
 	var err error
 	if target.Tags, err = addTags(nil, in.Tags); err != nil {

@@ -234,6 +234,8 @@ func (t transaction) removeDependents(l *layout, key []any) error {
 		return t.exec(`DELETE FROM cluster_copy`+orphaned, key[2])
 	case keyTable.layout:
 		return t.exec(`UPDATE kms_key_count SET keys = keys - 1`+inScope+` AND keys > 0`, key[:2]...)
+	case targetTable.layout:
+		return t.closeAccount(fmt.Sprint(key[0]))
 	default:
 		return nil
 	}
@@ -248,6 +250,9 @@ func (db *DB) AcceptRows(ctx context.Context, event *audit.Event, rows []BadRow,
 		accepted, err := t.protect(l, r.values)
 		if err == nil {
 			err = t.swap(l.rewriteSQL(), l.rewriteArgs(r, accepted)...)
+		}
+		if err == nil && l == targetTable.layout {
+			err = t.holdDeletions(fmt.Sprint(r.values[0]), until)
 		}
 		if err != nil || l != keyTable.layout {
 			return err

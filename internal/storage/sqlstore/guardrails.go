@@ -2,8 +2,10 @@ package sqlstore
 
 import (
 	"context"
+	"errors"
 	"time"
 
+	"keyward/internal/base/fault"
 	"keyward/internal/services/identity"
 )
 
@@ -66,6 +68,31 @@ const holdingAccounts = `SELECT id FROM org_target WHERE closed_ms > 0 OR reopen
 func (t transaction) HoldsDeletions(account string, now time.Time) (bool, error) {
 	found, err := targetTable.by("id", "").all(t.ctx, t, account)
 	return len(found) > 0 && found[0].HoldsDeletions(now), err
+}
+
+// closeAccount replaces a removed record. The account may have been closed or frozen, with deletions
+// that are overdue, so only an operator may put it back into service.
+func (t transaction) closeAccount(id string) error {
+	_, err := accountTable.by("id", "").one(t.ctx, t, id)
+	if errors.Is(err, fault.ErrNotFound) {
+		return nil
+	}
+
+	target := identity.NewTarget(id)
+	target.AccessRole = identity.DefaultAccessRole
+	target.Closed = time.Now()
+	return errors.Join(fault.UnlessNoProof(err), targetTable.put(t, target))
+}
+
+// holdDeletions follows the acceptance of a record, from which a closure may be missing.
+func (t transaction) holdDeletions(id string, until time.Time) error {
+	target, err := targetTable.by("id", "").one(t.ctx, t, id)
+	if err != nil {
+		return err
+	}
+
+	target.Reopened = until.Add(-identity.ReopeningHold)
+	return targetTable.put(t, target)
 }
 
 // The state and the parts of a TargetResource.

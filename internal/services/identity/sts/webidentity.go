@@ -66,6 +66,9 @@ func (s sessions) assumeWithClaims(
 	if claims.guardrails, err = s.Guardrails(ctx); err != nil {
 		return nil, err
 	}
+	if claims.organization, err = s.Organization(ctx); err != nil {
+		return nil, err
+	}
 	if err := claims.admit(c, role, p, &facts); err != nil {
 		return nil, err
 	}
@@ -127,6 +130,10 @@ func (c *claims) trustedBy(call *operation.Call, role *identity.Entity, p *ident
 	}
 	keys := assumeKeys(role, facts)
 	c.addTrustKeys(keys, p)
+	if id, _, ok := strings.Cut(c.organization, "/"); ok { // the role is in it, although the caller is not
+		keys["aws:resourceorgid"] = []string{id}
+		keys["aws:resourceorgpaths"] = []string{c.organization}
+	}
 	var err error
 	c.denied, err = deniedRequest(call, caller, role, facts, "sts:AssumeRoleWithWebIdentity", keys)
 	return err == nil && c.denied == nil, err
@@ -135,10 +142,11 @@ func (c *claims) trustedBy(call *operation.Call, role *identity.Entity, p *ident
 // claims contains the verified claims of a token, and the values that keyward derives from them.
 type claims struct {
 	*oidc.Claims
-	audience   string // the provider's client ID that the token was issued for
-	session    assertions
-	guardrails *policy.Guardrails
-	person     *signin.Person // nil unless the token is one of a sign-in
+	audience     string // the provider's client ID that the token was issued for
+	session      assertions
+	guardrails   *policy.Guardrails
+	organization string
+	person       *signin.Person // nil unless the token is one of a sign-in
 
 	// Reasons of a refusal, which only the log shows.
 	denied *policy.Request // by the trust policy
