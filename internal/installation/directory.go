@@ -236,6 +236,10 @@ func (d directory) replaceSeals(_ context.Context, old, changed []byte) error {
 
 // Contains reports whether an existing file is in the directory, also by way of links.
 func (d Dir) Contains(path string) (bool, error) {
+	if info, err := os.Stat(path); err == nil && info.Mode()&os.ModeNamedPipe != 0 {
+		return false, nil // as from "<(pass show backup)", which has no real path
+	}
+
 	dir := string(d)
 	for _, p := range []*string{&dir, &path} {
 		real, err := filepath.EvalSymlinks(*p)
