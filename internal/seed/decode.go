@@ -63,7 +63,7 @@ func Parse(path string, text []byte) (*File, error) {
 	}
 	var f File
 	if len(root.Content) == 0 {
-		d.note(mistake(1, "the file is empty; write users, roles, keyStores or keys"))
+		d.note(mistake(1, "the file is empty; write users, roles, keyStores, keys or guardrails"))
 	} else if d.allow(&root, map[*yaml.Node]bool{}) {
 		d.file(root.Content[0], &f)
 	} else {
