@@ -5,6 +5,7 @@ import { Refusal } from './aws/client.js'
 import { callAll } from './aws/pages.js'
 import { equal } from './aws/values.js'
 import * as changes from './changes.js'
+import { tick, useAwaited, useOpening } from './kit/facts.js'
 import * as session from './session.js'
 import { useEffect, useReducer } from './vendor/preact.js'
 
@@ -49,6 +50,12 @@ class Read {
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   #retry
   #retryRest = retryRest
+  /** The pause after a long list. @type {ReturnType<typeof setTimeout> | undefined} */
+  #rest
+  /** The ticks at which the latest attempt, the latest finished one and the latest successful one began. */
+  #ticks = { begun: 0, finished: 0, succeeded: 0 }
+  /** The opening of the latest dialog that has asked for the answer. */
+  #wanted = 0
 
   /** @param {AWS.AnyOperation} operation @param {string} region */
   constructor(operation, region) {
@@ -64,6 +71,9 @@ class Read {
     this.#running = true
     clearTimeout(this.#retry)
     const began = Date.now()
+    const ticks = this.#ticks
+    const awaited = () => ticks.finished < this.#wanted
+    ticks.begun = tick()
     let long = this.operation.name === 'FindKeys'
     const call = (/** @type {any} */ operation) => session.call(operation, this.region)
     const begin = (/** @type {any} */ first) => {
@@ -72,9 +82,13 @@ class Read {
     }
     try {
       this.#show({ output: await (isEndless(this.operation) ? call(this.operation) : callAll(call, this.operation, begin)) })
+      ticks.succeeded = ticks.begun
     } catch (error) {
       this.#show({ output: this.answer.output, error: /** @type {Error} */ (error) })
     }
+    if (awaited()) this.draw() // even if the answer is the same
+    ticks.finished = ticks.begun
+
     const took = Date.now() - began
     // The end of an overload is no change, so no message would replace a diagnosis that timed out or was throttled.
     const { output, error } = this.answer
@@ -87,12 +101,31 @@ class Read {
       this.#retryRest = retryRest
     }
     // Reading thousands of keys is work for keyward and for the browser, so on a busy installation they rest in between.
-    const end = () => {
-      this.#running = false
-      if (this.#again) this.run()
-    }
-    if (long) setTimeout(end, Math.min(longRest * took, maxRest))
-    else end()
+    if (long && !awaited()) this.#rest = setTimeout(() => this.#end(), Math.min(longRest * took, maxRest))
+    else this.#end()
+  }
+
+  #end() {
+    clearTimeout(this.#rest)
+    this.#rest = undefined
+    this.#running = false
+    if (this.#again) this.run()
+  }
+
+  /** renew reads immediately, unless an attempt has begun since a dialog opened. @param {number} opening */
+  renew(opening) {
+    this.#wanted = Math.max(this.#wanted, opening)
+    if (this.#ticks.begun > opening) return
+
+    this.run()
+    if (this.#rest) this.#end()
+  }
+
+  /** since returns the answer without what was read before a dialog opened. @param {number} opening @returns {Answer<any>} */
+  since(opening) {
+    const { finished, succeeded } = this.#ticks
+    if (!opening || succeeded > opening) return this.answer
+    return finished > opening ? { error: this.answer.error } : {}
   }
 
   /** #show replaces the answer, unless it is the same as before. @param {Answer<any>} next */
@@ -138,7 +171,8 @@ export async function readOnce(operation) {
 
 /**
  * useRead returns the answer of an operation that only reads, and renders again when it changes. Lists are complete, except
- * endless ones. Without an operation, the answer is empty.
+ * endless ones. Without an operation, the answer is empty. In a dialog, and in the component that is mounted to render it, the answer is
+ * read again and is empty until then.
  *
  * @template {AWS.Service} S @template {AWS.Name<S>} N
  * @param {AWS.Operation<S, N> | null | undefined | false} operation @param {string} [region] the page's if not given
@@ -157,10 +191,12 @@ export function useRead(operation, region) {
  */
 export function useReads(operations, region = address.region) {
   const [, draw] = useReducer(n => n + 1, 0)
+  const opening = useOpening()
   const keys = operations.map(operation => JSON.stringify([region, operation]))
   useEffect(() => {
     const watched = operations.map(operation => find(operation, region))
     for (const read of watched) read.watchers.add(/** @type {() => void} */ (draw))
+    if (opening) for (const read of watched) read.renew(opening)
     draw(0)
     return () => {
       for (const read of watched) {
@@ -168,8 +204,11 @@ export function useReads(operations, region = address.region) {
         read.left = Date.now()
       }
     }
-  }, [keys.join()])
-  return keys.map(key => reads.get(key)?.answer ?? {})
+  }, [keys.join(), opening])
+
+  const answers = keys.map(key => reads.get(key)?.since(opening) ?? {})
+  useAwaited(opening > 0 && answers.some(({ output, error }) => !output && !error))
+  return answers
 }
 
 /** Changes within this time are read together. */

@@ -1,4 +1,5 @@
 import { html, useId } from '../vendor/preact.js'
+import { useWaiting } from './facts.js'
 import { Icon } from './icon.js'
 
 /**
@@ -6,14 +7,16 @@ import { Icon } from './icon.js'
  *
  * @param {object} props
  * @param {any} props.children
- * @param {() => void} [props.onClick] without it, the button submits its form
+ * @param {() => void} [props.onClick] without it, the button submits its form; in a dialog, only after its facts were read
  * @param {boolean} [props.primary]
  * @param {string | false} [props.why] why it cannot be used now
  * @param {boolean} [props.busy] its action is running
  * @param {Parameters<typeof Icon>[0]['name']} [props.icon] replaces the text, which becomes the label
  */
-export function Button({ children, onClick, primary, why, busy, icon }) {
+export function Button({ children, onClick, primary, why: given, busy, icon }) {
   const id = useId()
+  const waiting = useWaiting(!onClick)
+  const why = given || (waiting && !busy && 'Checking the current state …')
   const off = why || busy
   const click = (/** @type {Event} */ event) => {
     if (off || onClick) event.preventDefault()
