@@ -91,7 +91,7 @@ func (s *Seeder) applyGuardrails(ctx context.Context) error {
 }
 
 func (g *Guardrail) apply(ctx context.Context, client *operatorclient.Client, targets []*string) error {
-	id, err := g.put(ctx, client)
+	id, err := g.save(ctx, client)
 	if err != nil {
 		return err
 	}
@@ -105,8 +105,8 @@ func (g *Guardrail) apply(ctx context.Context, client *operatorclient.Client, ta
 	return nil
 }
 
-// put creates or updates the policy, and returns its ID.
-func (g *Guardrail) put(ctx context.Context, client *operatorclient.Client) (*string, error) {
+// save creates or updates the policy, and returns its ID.
+func (g *Guardrail) save(ctx context.Context, client *operatorclient.Client) (*string, error) {
 	content := aws.String(string(g.Policy))
 	_, policyType := g.kind()
 

@@ -196,6 +196,22 @@ func TestEmptyValues(t *testing.T) {
 	}
 }
 
+func TestGuardrails(t *testing.T) {
+	const text = `guardrails:
+  - name: no-deletion
+    type: RCP
+    policy: {Version: "2012-10-17", Statement: {Effect: Deny, Principal: "*", Action: kms:DeleteAlias, Resource: "*"}}
+`
+	if f, err := seed.Parse("seed.yaml", []byte(text)); err != nil || len(f.Guardrails) != 1 {
+		t.Errorf("got %+v, %v", f, err)
+	}
+
+	_, err := seed.Parse("seed.yaml", []byte(strings.Replace(text, "Deny", "Allow", 1)))
+	if err == nil || !strings.Contains(err.Error(), "seed.yaml:4") {
+		t.Errorf("got %v for an RCP that allows", err)
+	}
+}
+
 // Texts and secrets may have quotation marks of their own.
 func TestQuotationMarks(t *testing.T) {
 	f, err := seed.Parse("seed.yaml", []byte(`users:
