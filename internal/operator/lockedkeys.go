@@ -17,8 +17,8 @@ import (
 
 // ListLockedKeysInput asks for the keys whose policy nobody can change, in all Regions.
 type ListLockedKeysInput struct {
-	// KeyId limits the search to one key: an ID, an alias or the ARN of either. Without it, keys that
-	// are pending deletion are omitted.
+	// KeyId limits the search to one key: an ID, an alias or the ARN of either. Without it or
+	// WithoutPrincipalArn, keys that are pending deletion are omitted.
 	KeyId *string
 	// WithoutPrincipalArn is a user or role of the caller's account. The result then has the keys that
 	// its deletion would lock.
@@ -87,7 +87,7 @@ func (s *lockSearch) examineNamed(ctx context.Context, name string) error {
 func (s *lockSearch) examineAll(ctx context.Context) error {
 	store := s.Keys.Access.Store
 
-	groups, err := store.KeysByPolicy(ctx, s.account)
+	groups, err := store.KeysByPolicy(ctx, s.account, s.without != "")
 	if err != nil {
 		return err
 	}

@@ -77,6 +77,7 @@ func TestLockedKeyPendingDeletion(t *testing.T) {
 	name, user := s.createUser(admin, "app")
 	key := s.createKey(admin, statement("Allow", name, "kms:*"))
 	must.Value(kms.NewFromConfig(user).ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: &key}))(t)
+	s.wantLocked(admin, operator.ListLockedKeysInput{WithoutPrincipalArn: &name}, key)
 	s.deleteUser(admin, "app")
 
 	s.wantLocked(admin, operator.ListLockedKeysInput{})

@@ -14,9 +14,12 @@ import (
 
 // KeysByPolicy implements keys.Store. It groups the rows as they arrive, because GROUP BY would sort
 // all policies, and it keeps only a hash of each policy.
-func (s *kmsStore) KeysByPolicy(ctx context.Context, account string) ([][]keys.KeyRef, error) {
-	query := `SELECT account, region, id, policy, details FROM kms_key
-		WHERE state NOT IN ('PendingDeletion', 'PendingReplicaDeletion')`
+func (s *kmsStore) KeysByPolicy(ctx context.Context, account string, withPendingDeletion bool) ([][]keys.KeyRef, error) {
+	query := `SELECT account, region, id, policy, details FROM kms_key WHERE 1 = 1`
+	if !withPendingDeletion {
+		query += ` AND state NOT IN ('PendingDeletion', 'PendingReplicaDeletion')`
+	}
+
 	var args []any
 	if account != "" {
 		query += ` AND account = ?`

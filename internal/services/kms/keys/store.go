@@ -83,8 +83,8 @@ type Store interface {
 	// (Party.Handle) and an ID greater than after, sorted by ID.
 	RetirableGrants(ctx context.Context, region, retiring, after string, limit int) ([]Grant, error)
 	// KeysByPolicy groups the keys of an account that have the same Region, Policy and Bound. An empty
-	// account means all. It omits keys that are pending deletion, and does not verify integrity tags.
-	KeysByPolicy(ctx context.Context, account string) ([][]KeyRef, error)
+	// account means all. It does not verify integrity tags.
+	KeysByPolicy(ctx context.Context, account string, withPendingDeletion bool) ([][]KeyRef, error)
 	// Change runs fn in a transaction and stores the event with it. The event is nil for background work. When Change
 	// returns nil, everything is durable; otherwise nothing was changed. It may run fn several times. Earlier runs are
 	// rolled back, and their additions to the event are removed.

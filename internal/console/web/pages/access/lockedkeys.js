@@ -35,7 +35,7 @@ export function KeysAtRisk({ name, atRisk: { output, error } }) {
         ${output.Keys.map(key => html`<${KeyLink} key=${key.KeyArn} of=${key} />`)}
         ${(output.Truncated || output.Incomplete) && html`<li>and possibly others</li>`}
       </ul>
-      <p>First add another administrator to their key policies. Otherwise nobody can change these policies,
-        even if you create ${name} again. Only an operator with a seal can then reset them.</p>
+      <p>First add another administrator to their key policies. Otherwise nobody can change these policies or cancel
+        a scheduled deletion, even if you create ${name} again. Only an operator with a seal can then reset the policies.</p>
     <//>`
 }
