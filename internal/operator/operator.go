@@ -399,6 +399,7 @@ func (g *Groups) table() []operation.Row {
 		inAccount(likeReadingUsers(operation.Read("ListUserActivity", g.People.listUserActivity, "MaxResults", "NextToken"))),
 		inAccount(likeReading(operation.Read("ListAdministrators", g.People.listAdministrators))),
 		inAccount(likeListRoles(operation.Read("ListTrustedEntities", g.People.listTrustedEntities, "MaxResults", "NextToken"))),
+		inAccount(setCurrent(operation.Read("RehearseIamCalls", g.People.rehearseIamCalls, "KeyIds")).WithOwnAuthorization()),
 		inAccount(operation.Read("CheckPolicy", g.Keys.checkPolicy, "PolicyType", "KeyId").WithOwnAuthorization()),
 		inAccount(needing(setCurrent(operation.Read("ListEndingKeys", g.Keys.listEndingKeys, "WithinDays", "MaxResults", "NextToken")), "kms:ListKeys")),
 		inAccount(setCurrent(operation.Read("FindKeys", g.Keys.findKeys, "Text", "KeyStates", "CustomKeyStoreId", "Origins", "KeySpecs", "TagKey", "TagValue",

@@ -24,6 +24,7 @@ var handlerChecks = map[string]string{
 	"AcceptHsmLoss":      "Callers with the installation-wide permission can specify the HSMs of all accounts.",
 	"CheckKeyMaterial":   "Also needs `kms:DescribeKey` on the key.",
 	"CheckPolicy":        "Reports nonexistent principals and lockouts only to callers with `kms:PutKeyPolicy` on the key, or `kms:CreateKey` for a new key.",
+	"RehearseIamCalls":   "Needs the permissions of each IAM call that it rehearses.",
 	"CompareKeyMaterial": "Names only keys that the caller may describe.",
 	"FindKeyMaterial":    "Names only keys that the caller may describe.",
 	"TestKeyStore":       "Names only keys that the caller may describe.",

@@ -41,6 +41,7 @@ var openActions = map[string]struct {
 	"keyward:GetCallerPermissions": {rate: costlyCalls},
 	"keyward:GetHsmAddresses":      {},
 	"keyward:GetOutageGrace":       {},
+	"keyward:RehearseIamCalls":     {rate: costlyCalls},
 }
 
 // budget is what an owner may use at one rate.

@@ -1,7 +1,6 @@
 package wire
 
 import (
-	"cmp"
 	"context"
 	"net/http"
 	"strings"
@@ -9,42 +8,20 @@ import (
 	"keyward/internal/api/operation"
 	"keyward/internal/api/policy"
 	"keyward/internal/base/arn"
+	"keyward/internal/base/fault"
 )
-
-// anyResource is the resource of calls whose row names none.
-var anyResource = []operation.Resource{{ARN: "*"}}
 
 // authorize checks the caller's own policies for the resources that the row names. Operations on resources with
 // policies of their own, such as keys, do the check themselves (Row.OwnAuthorization). The log contains the reason for
 // a refusal.
-func (h *Handler) authorize(ctx context.Context, x *exchange, c *operation.Call, in any) (err error) {
+func (h *Handler) authorize(ctx context.Context, x *exchange, c *operation.Call, in any) error {
 	if x.row.OwnAuthorization {
 		return nil
 	}
-	resources := anyResource
-	if x.row.Resources != nil {
-		if resources, err = x.row.Resources(ctx, c, in); err != nil {
-			return err
-		}
-	}
-	for _, resource := range resources {
-		resource.Action = cmp.Or(resource.Action, x.row.action)
-		r := c.RequestFor(resource)
-		if d := policy.Evaluate(&r); !d.Allowed {
-			c.LogDenial(h.config.Log, &r, d)
-			on := ""
-			if resource.Shown != "" {
-				on = "resource: " + resource.Shown
-			}
-			f := x.protocol().denied(d.Message(&r, on))
-			if resource.Owner != "" && resource.Owner != c.Scope.Account {
-				return f // its condition keys are not for the caller's account to read
-			}
-			return c.Refuse(f, &r)
-		}
-	}
-	return c.Allow()
+	return x.row.Authorize(ctx, c, x.row.action, in, h.config.Log, x.denied)
 }
+
+func (x *exchange) denied(message string) *fault.Error { return x.protocol().denied(message) }
 
 // identify authenticates the caller, then finds the operation. Only operations that need no signature are looked up for
 // callers that sent none.

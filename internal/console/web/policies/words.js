@@ -256,6 +256,7 @@ export const actions = [
   "keyward:PutTrailRetention",
   "keyward:ReadTrail",
   "keyward:ReadmitPerson",
+  "keyward:RehearseIamCalls",
   "keyward:ReopenAccount",
   "keyward:ReplaceSecrets",
   "keyward:ReportContinuousBackups",

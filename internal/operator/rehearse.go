@@ -1,0 +1,49 @@
+package operator
+
+import (
+	"context"
+
+	"keyward/internal/api/operation"
+	"keyward/internal/services/identity/iam"
+)
+
+// RehearseIamCallsInput has the steps of a change. The call fails with the error of the first step that
+// would fail, and changes nothing.
+type RehearseIamCallsInput struct {
+	Calls  []iam.Step
+	KeyIds []string // KMS keys that are to be used with the access key that a step creates
+}
+
+// RehearseIamCallsOutput has an element for each of KeyIds, if a step creates an access key.
+type RehearseIamCallsOutput struct{ Keys []AllowedOnKey }
+
+// AllowedOnKey has the actions that policies allow on a KMS key, such as "kms:Encrypt".
+type AllowedOnKey struct {
+	KeyId   string
+	Allowed []string
+}
+
+// rehearseIamCalls reveals only what the caller could find out by making the calls.
+func (s *PeopleService) rehearseIamCalls(
+	ctx context.Context, c *operation.Call, in *RehearseIamCallsInput,
+) (*RehearseIamCallsOutput, error) {
+	c.Event.Request.Add("operations", operation.Each(in.Calls, func(s iam.Step) string { return *s.Operation }))
+
+	created, err := iam.Rehearse(ctx, s.Identity, c, in.Calls)
+	out := &RehearseIamCallsOutput{Keys: []AllowedOnKey{}}
+	if err != nil || created == nil {
+		return out, err
+	}
+
+	event := *c.Event
+	asCreated := &operation.Call{Scope: c.Scope, Caller: created.Caller, Principal: created, Time: c.Time, Event: &event}
+
+	for _, id := range in.KeyIds {
+		may, err := s.Keys.Access.OfCaller(ctx, asCreated, id)
+		if err != nil {
+			return nil, err
+		}
+		out.Keys = append(out.Keys, AllowedOnKey{KeyId: id, Allowed: may.Allowed})
+	}
+	return out, nil
+}
