@@ -52,6 +52,7 @@ declare global {
         ReadmitPerson: [{ Person: string }, { CutoffTime: Date }]
         ListRevokedPeople: [{}, { People: { Person: string; ProviderArn?: string; Time: Date }[] }]
         ListWarnings: [{}, { Warnings: string[] }]
+        RehearseIamCalls: [{ Calls: { Operation: string; Input: string }[]; KeyIds?: string[] }, { Keys: { KeyId: string; Allowed: string[] }[] }]
         CheckPolicy: [{ PolicyDocument: string; PolicyType: PolicyType; KeyId?: string }, { Findings: PolicyFinding[] }]
         FindKeys: [FindKeys, { Keys: FoundKey[]; Total: number; Hidden: number; NextToken?: string }]
         ListKeyInventory: [InventoryRequest, InventoryPage]

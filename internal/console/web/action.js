@@ -10,7 +10,9 @@ import { TextField } from './kit/fields.js'
 import { bare } from './kit/pasted.js'
 import { useUnsaved } from './kit/unsaved.js'
 import { hurry } from './live.js'
+import { checkSteps, hasSucceeded } from './preflight.js'
 import { Problem } from './problem.js'
+import { Progress } from './progress.js'
 import { Removals } from './removals.js'
 import * as session from './session.js'
 import { html, useRef, useState } from './vendor/preact.js'
@@ -27,29 +29,49 @@ export const FormCommands = ({ operations }) => operations.length > 0 && html`<$
 /** @param {AWS.AnyOperation[]} operations */
 const linesOf = operations => operations.map(operation => commandOf(operation, address.region, session.session?.region)).join('\n')
 
+/** A check gets the operations that are still to be done, and throws to prevent them. @typedef {(remaining: AWS.AnyOperation[]) => Promise<unknown>} Check */
+
 /**
- * usePerform returns a function that performs operations one after another, with its state. While it runs, further calls do nothing. After
- * an error, the next attempt does not repeat operations that succeeded.
+ * usePerform returns a function that checks operations and performs them one after another, with its state. While it runs, further calls do
+ * nothing. After an error, the next attempt does not repeat operations that succeeded.
  *
  * @param {(outputs: any[]) => void} onDone
- * @param {() => Promise<void>} [check] runs before each attempt, and throws to prevent it
+ * @param {Check} [check] runs before each attempt
  */
 export function usePerform(onDone, check) {
   const [state, setState] = useState(/** @type {{ busy: boolean, error?: Error }} */ ({ busy: false }))
   const running = useRef(false) // the state changes only with the next rendering
-  const done = useRef(/** @type {Map<string, any>} */ (new Map()))
+  const done = useRef(/** @type {Map<string, { operation: AWS.AnyOperation, output?: any }>} */ (new Map()))
+  const unanswered = useRef('')
+
+  /** @param {AWS.AnyOperation[]} operations */
+  const performRemaining = async operations => {
+    const nameOf = JSON.stringify
+    const lost = operations.slice(0, -1).find(operation => nameOf(operation) === unanswered.current)
+    if (lost && await hasSucceeded(lost)) done.current.set(unanswered.current, { operation: lost })
+    unanswered.current = ''
+
+    const remaining = operations.filter(operation => !done.current.has(nameOf(operation)))
+    await check?.(remaining)
+    await checkSteps(remaining)
+
+    for (const operation of remaining) {
+      try {
+        done.current.set(nameOf(operation), { operation, output: await session.call(/** @type {any} */ (operation), address.region) })
+      } catch (error) {
+        if (!(error instanceof Refusal)) unanswered.current = nameOf(operation)
+        throw error
+      }
+    }
+    return operations.map(operation => done.current.get(nameOf(operation))?.output)
+  }
+
   const perform = async (/** @type {AWS.AnyOperation[]} */ operations) => {
     if (running.current) return
     running.current = true
     setState({ busy: true })
     try {
-      if (check) await check()
-      const outputs = []
-      for (const operation of operations) {
-        const name = JSON.stringify(operation)
-        if (!done.current.has(name)) done.current.set(name, await session.call(/** @type {any} */ (operation), address.region))
-        outputs.push(done.current.get(name))
-      }
+      const outputs = await performRemaining(operations)
       done.current.clear()
       onDone(outputs)
       // onDone may open another page. Until it has replaced the form, the form must not count as unsaved again.
@@ -62,14 +84,15 @@ export function usePerform(onDone, check) {
       hurry()
     }
   }
-  return { perform, ...state }
+  const completed = state.error ? [...done.current.values()].map(({ operation }) => operation) : []
+  return { perform, completed, ...state }
 }
 
 /**
  * @typedef {object} ActionProps
  * @property {AWS.AnyOperation[]} operations what the button does
  * @property {any} [command] is shown instead of the operations' commands, if one command does the whole task
- * @property {() => Promise<void>} [check] runs before the operations, and throws to prevent them
+ * @property {Check} [check] runs before the operations
  * @property {string} submit the text of the button
  * @property {string} [cancel] the text of the button that closes the form
  * @property {(outputs: any[]) => void} onDone
@@ -83,7 +106,7 @@ export function usePerform(onDone, check) {
 
 /** ActionForm performs operations after the reader filled in its fields. @param {ActionProps & { title?: string }} props the title is its dialog's */
 export function ActionForm({ title, operations, command, check, submit, cancel = 'Cancel', onDone, onCancel, changed = false, why, confirm, beside = [], children }) {
-  const { perform, busy, error } = usePerform(onDone, check)
+  const { perform, busy, error, completed } = usePerform(onDone, check)
   const [typed, setTyped] = useState('')
   useUnsaved(changed && !busy)
   const send = (/** @type {Event} */ event) => {
@@ -96,6 +119,7 @@ export function ActionForm({ title, operations, command, check, submit, cancel =
       <${Removals} ...${{ operations, title }} />
       ${confirm && html`<${TextField} label=${`Type ${confirm} to confirm`} value=${typed} onInput=${setTyped} autocomplete="off" />`}
       ${command ?? html`<${FormCommands} operations=${operations} />`}
+      ${completed.length > 0 && html`<${Progress} completed=${completed} />`}
       <footer>
         ${!(error instanceof Refusal && beside.includes(error.code)) && html`<${Problem} error=${error} />`}
         <${Button} onClick=${onCancel}>${cancel}<//>

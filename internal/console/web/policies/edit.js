@@ -69,7 +69,8 @@ function useVersions(source, stored) {
 }
 
 /**
- * useEdit returns the state of a form that changes a stored policy. why says why the policy cannot be saved yet.
+ * useEdit returns the state of a form that changes a stored policy. why says why the policy cannot be saved yet, and isShown
+ * is for checkCurrent.
  *
  * @param {string} policy the stored policy, as it is now
  */
@@ -85,7 +86,8 @@ export function useEdit(policy) {
   const changed = text !== stored
   const overtaken = stored !== base && !same(stored, text)
   const why = (overtaken && 'Choose between the two policies first.') || (!changed && 'No changes to save.') || (!isJson(text) && 'Correct the JSON first.')
-  return { stored, base, text, setText, changed, overtaken, why, takeOver, keep: () => setBase(stored) }
+  const isShown = (/** @type {string} */ now) => pretty(now) === stored
+  return { isShown, stored, base, text, setText, changed, overtaken, why, takeOver, keep: () => setBase(stored) }
 }
 
 /**

@@ -1,10 +1,18 @@
+import { operation } from '../../aws/operation.js'
 import { on } from './policyowner.js'
 
 /** @typedef {'use' | 'read' | 'administer'} Task */
 
+const cryptography = ['Encrypt', 'Decrypt', 'ReEncrypt*', 'GenerateDataKey*', 'Sign', 'Verify', 'GenerateMac', 'VerifyMac', 'DeriveSharedSecret',
+  'Encapsulate', 'Decapsulate'].map(name => `kms:${name}`)
+
 /** What people do who use keys. */
-const use = ['Encrypt', 'Decrypt', 'ReEncrypt*', 'GenerateDataKey*', 'Sign', 'Verify', 'GenerateMac', 'VerifyMac', 'DeriveSharedSecret', 'Encapsulate', 'Decapsulate',
-  'DescribeKey', 'GetPublicKey', 'GetKeyLastUsage', 'ListResourceTags'].map(name => `kms:${name}`)
+const use = [...cryptography, 'kms:DescribeKey', 'kms:GetPublicKey', 'kms:GetKeyLastUsage', 'kms:ListResourceTags']
+
+/** IAM limits a user's inline policies to 2,048 characters, and each of ten managed policies to 6,144. An ARN has about 80. */
+const keysInline = 10
+const keysPerPolicy = 60
+export const maxKeys = 10 * keysPerPolicy
 
 /**
  * The console's own reads, which AWS's policies do not have. In the statement ReadInConsole, these five actions end at the account: the server
@@ -18,18 +26,35 @@ const ownKeys = ['CreateAccessKey', 'DeleteAccessKey', 'GetAccessKeyLastUsed', '
 /**
  * permissionsFor returns the operations that let a new user do a task.
  *
- * @param {string} name @param {Task} task @param {string} account @param {string[]} [keys] ARNs of the only keys that may be used
+ * @param {string} name @param {Task} task @param {string} account
+ * @param {string[]} [keys] ARNs of the only keys that may be used. Their user cannot list other keys or aliases.
+ * @param {string} [suffix] distinguishes the user's managed policies from those of a deleted user with that name
  */
-export function permissionsFor(name, task, account, keys = [`arn:aws:kms:*:${account}:key/*`]) {
+export function permissionsFor(name, task, account, keys, suffix) {
   const owner = { kind: /** @type {const} */ ('User'), name }
-  const attach = (/** @type {string} */ policy) => on(owner, 'Attach*Policy', { PolicyArn: `arn:aws:iam::aws:policy/${policy}` })
+  const attach = (/** @type {string} */ policy, of = 'aws') => on(owner, 'Attach*Policy', { PolicyArn: `arn:aws:iam::${of}:policy/${policy}` })
+  const inline = (/** @type {object[]} */ ...statements) => on(owner, 'Put*Policy', {
+    PolicyName: 'invitation',
+    PolicyDocument: policyOf(...statements, allow('OwnAccessKeys', ownKeys, `arn:aws:iam::${account}:user/\${aws:username}`)),
+  })
+
   if (task === 'administer') return [attach('AdministratorAccess')]
-  const statements = task === 'use'
-    ? [allow('UseKeys', use, keys), allow('FindKeys', ['kms:ListAliases', 'kms:ListKeys'], '*')]
-    : [allow('ReadInConsole', read, '*')]
-  const PolicyDocument = JSON.stringify({ Version: '2012-10-17', Statement: [...statements, allow('OwnAccessKeys', ownKeys, `arn:aws:iam::${account}:user/\${aws:username}`)] })
-  return [...(task === 'read' ? [attach('ReadOnlyAccess')] : []), on(owner, 'Put*Policy', { PolicyName: 'invitation', PolicyDocument })]
+  if (task === 'read') return [attach('ReadOnlyAccess'), inline(allow('ReadInConsole', read, '*'))]
+  if (!keys) return [inline(allow('UseKeys', use, `arn:aws:kms:*:${account}:key/*`), allow('FindKeys', ['kms:ListAliases', 'kms:ListKeys'], '*'))]
+  if (keys.length <= keysInline) return [inline(allow('UseKeys', use, keys))]
+
+  const parts = Map.groupBy(keys, (_, n) => Math.floor(n / keysPerPolicy) + 1)
+  return [inline(), ...[...parts].flatMap(([n, some]) => {
+    const PolicyName = `invitation-${name}-${suffix}-${n}`
+    return [operation('iam', 'CreatePolicy', { PolicyName, PolicyDocument: policyOf(allow('UseKeys', use, some)) }), attach(PolicyName, account)]
+  })]
 }
+
+/** canUse reports whether the actions that somebody may perform on a key include a cryptographic one. @param {string[]} allowed */
+export const canUse = allowed => allowed.some(action => cryptography.includes(action))
+
+/** @param {...object} Statement */
+const policyOf = (...Statement) => JSON.stringify({ Version: '2012-10-17', Statement })
 
 /** @param {string} Sid @param {string[]} Action @param {string | string[]} Resource */
 const allow = (Sid, Action, Resource) => ({ Sid, Effect: 'Allow', Action, Resource })

@@ -1,25 +1,29 @@
 import { ActionForm } from '../../action.js'
 import { address, go, href } from '../../address.js'
-import { Client } from '../../aws/client.js'
 import { operation } from '../../aws/operation.js'
 import { Button } from '../../kit/button.js'
 import { Command } from '../../kit/copy.js'
 import { TextField } from '../../kit/fields.js'
 import { Notice } from '../../kit/notice.js'
+import { bare } from '../../kit/pasted.js'
 import { Time } from '../../kit/time.js'
 import { linkTo } from '../../invitation.js'
-import { Problem } from '../../problem.js'
-import { session } from '../../session.js'
+import { rehearse } from '../../preflight.js'
+import { machineTime, session } from '../../session.js'
 import { html, useState } from '../../vendor/preact.js'
 import { Choices } from '../keys/choices.js'
+import { KeyNames } from '../keys/keynames.js'
 import { KeyPicker } from '../keys/picker.js'
 import { encode, endOf } from './invitationcode.js'
-import { permissionsFor } from './invitationpolicy.js'
+import { canUse, maxKeys, permissionsFor } from './invitationpolicy.js'
 import { isLocal } from './shell.js'
 import { userName } from './users.js'
 
 /** @typedef {import('./invitationpolicy.js').Task} Task */
 /** @typedef {{ name: string, link: string, end: Date }} Invitation */
+
+/** originOf returns the scheme and host of a URL, or "". People paste the address of any page of the console. @param {string} url */
+const originOf = url => (URL.canParse(bare(url)) ? new URL(bare(url)).origin.replace(/^null$/, '') : '')
 
 /** Invite is the page that creates a user, and a link that signs the user in. */
 export function Invite() {
@@ -27,33 +31,45 @@ export function Invite() {
   const [task, setTask] = useState(/** @type {Task} */ ('use'))
   const [all, setAll] = useState(false)
   const [keys, setKeys] = useState(/** @type {Set<string>} */ (new Set()))
-  const [origin, setOrigin] = useState(location.origin)
+  const [url, setUrl] = useState(location.origin)
+  const [suffix] = useState(() => crypto.randomUUID().slice(0, 4))
   const [invitation, setInvitation] = useState(/** @type {Invitation | null} */ (null))
-  const [error, setError] = useState(/** @type {Error | undefined} */ (undefined))
+  const [unusable, setUnusable] = useState(/** @type {string[]} */ ([]))
   if (invitation) return html`<${Invited} ...${invitation} />`
 
   const only = task === 'use' && !all ? [...keys] : undefined
   const operations = [
     operation('iam', 'CreateUser', { UserName: name }),
-    ...permissionsFor(name, task, session?.account ?? '', only?.map(id => `arn:aws:kms:${address.region}:${session?.account}:key/${id}`)),
+    ...permissionsFor(name, task, session?.account ?? '', only?.map(id => `arn:aws:kms:${address.region}:${session?.account}:key/${id}`), suffix),
     operation('iam', 'CreateAccessKey', { UserName: name }),
   ]
-  const done = async (/** @type {any[]} */ outputs) => {
-    try {
-      const now = await new Client({ accessKeyId: '', days: {} }, location.origin).now()
-      const at = only?.length === 1 ? ['keys', only[0], 'try'] : ['keys']
-      const code = await encode(outputs[outputs.length - 1].AccessKey, now, address.region, task === 'use' ? at : [])
-      setInvitation({ name, link: linkTo(`${origin.replace(/\/+$/, '')}${location.pathname}`, code), end: endOf(now) })
-    } catch (failure) {
-      setError(/** @type {Error} */ (failure))
-    }
+
+  const check = async (/** @type {AWS.AnyOperation[]} */ remaining) => {
+    if (!only) return
+    const denied = (await rehearse(remaining, only)).filter(({ Allowed }) => !canUse(Allowed)).map(({ KeyId }) => KeyId)
+    setUnusable(denied)
+    if (denied.length) throw new Error(`${name} could not use ${denied.length} of the selected keys, so no invitation was created.`)
   }
+
+  const origin = originOf(url)
+  const done = async (/** @type {any[]} */ outputs) => {
+    const now = machineTime()
+    const at = only?.length === 1 ? ['keys', only[0], 'try'] : ['keys']
+    const code = await encode(outputs.at(-1).AccessKey, now, address.region, task === 'use' ? at : [])
+    setInvitation({ name, link: linkTo(origin + location.pathname, code), end: endOf(now) })
+  }
+
   const here = isLocal(origin)
   const insecure = !here && !origin.startsWith('https://') // browsers sign requests only on pages that came over HTTPS
+  const why = (only?.length === 0 && 'Select a KMS key first.') ||
+    (only && only.length > maxKeys && `Select at most ${maxKeys} keys, or choose All keys.`) ||
+    (insecure && 'Enter a URL that begins with https:// first.')
+  const blocked = unusable.filter(id => only?.includes(id))
+
   return html`
     <h1 tabindex="-1">Invite a colleague</h1>
     <div class="panel">
-      <${ActionForm} submit="Create invitation" operations=${operations} changed=${name !== '' || keys.size > 0} why=${(only?.length === 0 && 'Select a KMS key first.') || (insecure && 'Enter a URL that begins with https:// first.')}
+      <${ActionForm} submit="Create invitation" ...${{ operations, check, why }} changed=${name !== '' || keys.size > 0}
         onCancel=${() => go('users')} onDone=${done}>
         <p>Create an IAM user and a one-time link that your colleague can use to sign in from a browser.</p>
         <${TextField} label="User name" value=${name} onInput=${setName} ...${userName} autocomplete="off" />
@@ -64,13 +80,18 @@ export function Invite() {
         ]} />
         ${task === 'use' && html`
           <${Choices} legend="Keys" value=${String(all)} onInput=${(/** @type {string} */ value) => setAll(value === 'true')} options=${[
-            { value: 'false', text: 'Specific keys', hint: 'The key policy must enable IAM policies, as the default key policy does.' },
+            { value: 'false', text: 'Specific keys', hint: 'Sees only these keys, listed by ID. Can use their aliases in requests, but cannot list aliases.' },
             { value: 'true', text: 'All keys', hint: 'Can decrypt with every key whose policy enables IAM policies, in all Regions, including future keys.' },
           ]} />`}
         ${only && html`<${KeyPicker} selected=${keys} onSelect=${setKeys} />`}
-        <${TextField} label="keyward URL" value=${origin} onInput=${setOrigin} required
-          hint=${here ? 'This URL works only on this computer. Enter a URL that your colleague can reach.' : 'The invitation link points to this URL.'} />
-        <${Problem} error=${error} />
+        ${blocked.length > 0 && html`
+          <${Notice} is="broken" title="Your colleague could not use these keys">
+            <${KeyNames} ids=${blocked} />
+            <p>Their key policies do not enable IAM policies, or a key policy or guardrail denies their use. Deselect these keys. After you
+              create the invitation, you can add the user to their key policies.</p>
+          <//>`}
+        <${TextField} label="keyward URL" value=${url} onInput=${setUrl} required
+          hint=${here ? 'This URL works only on this computer. Enter a URL that your colleague can reach.' : origin && `The invitation link points to ${origin}${location.pathname}.`} />
       <//>
     </div>`
 }

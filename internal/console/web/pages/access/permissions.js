@@ -10,6 +10,7 @@ import { Table } from '../../kit/table.js'
 import { useRead, useReads } from '../../live.js'
 import { StoredPolicyField, useEdit } from '../../policies/edit.js'
 import { PolicyField } from '../../policies/field.js'
+import { checkCurrent } from '../../preflight.js'
 import { Problem } from '../../problem.js'
 import { html, useState } from '../../vendor/preact.js'
 import { nameOf } from './administrators.js'
@@ -111,10 +112,22 @@ function InlinePolicy({ owner, name, before, onClose }) {
   const [given, setGiven] = useState(name ?? '')
   const edit = useEdit(before ?? example)
   const savedBy = (/** @type {Record<string, any>} */ { requestParameters }) => (requestParameters?.policyName === name ? requestParameters?.policyDocument : undefined)
+
+  // Put*Policy replaces a policy of the same name, whatever its case.
+  const listing = on(owner, 'List*Policies', {})
+  const isFree = (/** @type {{ PolicyNames: string[] }} */ { PolicyNames }) => !PolicyNames.some(one => one.toLowerCase() === given.toLowerCase())
+  const existing = useRead(!name && listing).output
+  const taken = !!existing && !isFree(existing)
+  const check = () => (name
+    ? checkCurrent(on(owner, 'Get*Policy', { PolicyName: name }), ({ PolicyDocument }) => edit.isShown(PolicyDocument))
+    : checkCurrent(listing, isFree))
+  const why = name ? edit.why : (taken && 'Choose another name first.') || whyUnfinished(edit.text)
+
   return html`
     <${ActionDialog} title=${name ?? 'Create inline policy'} submit=${name ? 'Save changes' : 'Create policy'} changed=${edit.changed || given !== (name ?? '')}
-      operations=${[on(owner, 'Put*Policy', { PolicyName: given, PolicyDocument: compact(edit.text) })]} why=${name ? edit.why : whyUnfinished(edit.text)} onCancel=${onClose} onDone=${onClose}>
-      ${!name && html`<${TextField} label="Policy name" value=${given} onInput=${setGiven} required maxlength=${128} pattern="[\\w+=,.@\\-]+" title="Letters, digits and +=,.@-_" />`}
+      operations=${[on(owner, 'Put*Policy', { PolicyName: given, PolicyDocument: compact(edit.text) })]} ...${{ why, check }} onCancel=${onClose} onDone=${onClose}>
+      ${!name && html`<${TextField} label="Policy name" value=${given} onInput=${setGiven} required maxlength=${128} pattern="[\\w+=,.@\\-]+" title="Letters, digits and +=,.@-_"
+        error=${taken && `${owner.name} already has an inline policy with this name.`} />`}
       ${name ? html`<${StoredPolicyField} type="IDENTITY_POLICY" label="Policy" ...${{ edit, savedBy }} of=${owner.name} />`
         : html`<${PolicyField} type="IDENTITY_POLICY" label="Policy" value=${edit.text} onInput=${edit.setText} />`}
     <//>`

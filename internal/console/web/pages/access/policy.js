@@ -11,8 +11,9 @@ import { Time } from '../../kit/time.js'
 import { useRead, useReads } from '../../live.js'
 import { notify } from '../../notices.js'
 import { StoredPolicyField, useEdit } from '../../policies/edit.js'
+import { checkCurrent } from '../../preflight.js'
 import { Problem } from '../../problem.js'
-import { html, useState } from '../../vendor/preact.js'
+import { html, useRef, useState } from '../../vendor/preact.js'
 import { compact } from './document.js'
 import { typeOf } from './policypicker.js'
 
@@ -57,6 +58,10 @@ function Document({ policy: { Arn, DefaultVersionId } }) {
   const { output, error } = useRead(operation('iam', 'GetPolicyVersion', { PolicyArn: Arn, VersionId: DefaultVersionId }))
   const [editing, setEditing] = useState(false)
   const text = output && pretty(output.PolicyVersion.Document)
+
+  // The editor stays open while a colleague's new version is loading.
+  const loaded = useRef({ before: '', version: '' })
+  if (text) loaded.current = { before: text, version: DefaultVersionId }
   return html`
     <section class="block" aria-label="Permissions defined in this policy">
       <header>
@@ -64,12 +69,16 @@ function Document({ policy: { Arn, DefaultVersionId } }) {
         <${Button} why=${(typeOf(Arn) === 'AWS managed' && 'AWS manages this policy.') || (!text && 'Loading policy …')} onClick=${() => setEditing(true)}>Edit<//>
       </header>
       ${text ? html`<${Command} label="Copy policy">${text}<//>` : html`<${Problem} error=${error} />`}
-      ${editing && text && html`<${EditPolicy} arn=${Arn} before=${text} onClose=${() => setEditing(false)} />`}
+      ${editing && html`<${EditPolicy} arn=${Arn} ...${loaded.current} onClose=${() => setEditing(false)} />`}
     </section>`
 }
 
-/** EditPolicy saves a new version, and deletes the oldest one if there are too many. @param {{ arn: string, before: string, onClose: () => void }} props */
-function EditPolicy({ arn, before, onClose }) {
+/**
+ * EditPolicy saves a new version, and deletes the oldest one if there are too many.
+ *
+ * @param {{ arn: string, before: string, version: string, onClose: () => void }} props before is the text of the version
+ */
+function EditPolicy({ arn, before, version, onClose }) {
   const { output, error } = useRead(operation('iam', 'ListPolicyVersions', { PolicyArn: arn }))
   const edit = useEdit(before)
   const savedBy = (/** @type {Record<string, any>} */ { requestParameters }) => requestParameters?.policyDocument
@@ -78,11 +87,12 @@ function EditPolicy({ arn, before, onClose }) {
     ...(oldest ? [operation('iam', 'DeletePolicyVersion', { PolicyArn: arn, VersionId: oldest.VersionId })] : []),
     operation('iam', 'CreatePolicyVersion', { PolicyArn: arn, PolicyDocument: compact(edit.text), SetAsDefault: true }),
   ]
+  const check = () => checkCurrent(operation('iam', 'GetPolicy', { PolicyArn: arn }), ({ Policy }) => Policy.DefaultVersionId === version)
   return html`
-    <${ActionDialog} title="Edit policy" submit="Save changes" ...${{ operations }} changed=${edit.changed} why=${edit.why} onCancel=${onClose} onDone=${onClose}>
+    <${ActionDialog} title="Edit policy" submit="Save changes" ...${{ operations, check }} changed=${edit.changed} why=${edit.why} onCancel=${onClose} onDone=${onClose}>
       <${Problem} error=${error} />
       <${StoredPolicyField} type="IDENTITY_POLICY" label="Policy" ...${{ edit, savedBy }} of=${arn} />
-      <p>Changes apply to all attached entities. ${oldest ? `The oldest version, ${oldest.VersionId}, will be deleted, because a policy can have at most ${maxVersions} versions.` : 'The previous version is kept.'}</p>
+      <p>Changes apply to all attached entities. ${output && (oldest ? `The oldest version, ${oldest.VersionId}, will be deleted, because a policy can have at most ${maxVersions} versions.` : 'The current version remains available under Policy versions.')}</p>
     <//>`
 }
 

@@ -12,6 +12,7 @@ import { useRead } from '../../live.js'
 import { notify } from '../../notices.js'
 import { StoredPolicyField, useEdit } from '../../policies/edit.js'
 import { useFindings } from '../../policies/field.js'
+import { checkCurrent } from '../../preflight.js'
 import { Problem } from '../../problem.js'
 import { html, useState } from '../../vendor/preact.js'
 import { compact } from './document.js'
@@ -89,9 +90,10 @@ function Trust({ name, policy }) {
 function EditTrust({ name, policy, onClose }) {
   const edit = useEdit(policy)
   const savedBy = (/** @type {Record<string, any>} */ { requestParameters: given }) => (given?.roleName === name && (given.assumeRolePolicyDocument ?? given.policyDocument)) || undefined
+  const check = () => checkCurrent(operation('iam', 'GetRole', { RoleName: name }), ({ Role }) => edit.isShown(Role.AssumeRolePolicyDocument))
   return html`
     <${ActionDialog} title="Edit trust policy" submit="Update policy" operations=${[operation('iam', 'UpdateAssumeRolePolicy', { RoleName: name, PolicyDocument: compact(edit.text) })]}
-      changed=${edit.changed} why=${edit.why} onCancel=${onClose} onDone=${onClose}>
+      check=${check} changed=${edit.changed} why=${edit.why} onCancel=${onClose} onDone=${onClose}>
       <${StoredPolicyField} type="TRUST_POLICY" label="Trust policy" ...${{ edit, savedBy }} of=${name} />
     <//>`
 }

@@ -4,11 +4,13 @@ import { operation } from '../../aws/operation.js'
 import { Grace } from '../../grace.js'
 import { Button } from '../../kit/button.js'
 import { Id } from '../../kit/copy.js'
+import { Dialog } from '../../kit/dialog.js'
 import { Tabs } from '../../kit/tabs.js'
 import { Time } from '../../kit/time.js'
 import { useRead } from '../../live.js'
 import { notify } from '../../notices.js'
 import { Problem } from '../../problem.js'
+import { session } from '../../session.js'
 import { html, useState } from '../../vendor/preact.js'
 import { AccessKeys } from './accesskeys.js'
 import { EntityHistory } from './history.js'
@@ -65,6 +67,13 @@ function DeleteUser({ name, arn, onClose }) {
     notify(`${name} was deleted.`)
     go('users')
   }
+  if (keys.output?.AccessKeyMetadata.some(({ AccessKeyId }) => AccessKeyId === session?.credentials.accessKeyId)) {
+    return html`
+      <${Dialog} title=${`Cannot delete ${name}`} onClose=${onClose}>
+        <p>You are signed in as this user. Sign in as another administrator to delete it.</p>
+      <//>`
+  }
+
   return html`
     <${ActionDialog} title=${`Delete ${name}?`} submit="Delete" confirm=${name} operations=${operations} why=${!policies || !keys.output ? 'Loading access keys and policies …' : atRisk.why} onCancel=${onClose} onDone=${done}>
       <${Problem} error=${error ?? keys.error} />

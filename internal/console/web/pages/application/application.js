@@ -6,6 +6,7 @@ import { Id } from '../../kit/copy.js'
 import { SelectField, TextField } from '../../kit/fields.js'
 import { useRead } from '../../live.js'
 import { Problem } from '../../problem.js'
+import { session } from '../../session.js'
 import { html, useState } from '../../vendor/preact.js'
 import { userName } from '../access/users.js'
 import { Choices } from '../keys/choices.js'
@@ -77,7 +78,7 @@ function IdentityForm({ metadata, alias = '', onDone }) {
     metadata,
     use,
     added: adding,
-    arn: arn ?? outputs[0][kind].Arn,
+    arn: arn ?? `arn:aws:iam::${session?.account}:${noun}/${name}`,
     accessKey: outputs.at(-1)?.AccessKey,
   })
 

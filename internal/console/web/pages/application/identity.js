@@ -1,10 +1,9 @@
 // The user or role of an application, which may use its KMS keys and nothing else.
-import { address } from '../../address.js'
 import { Refusal } from '../../aws/client.js'
 import { operation } from '../../aws/operation.js'
 import { equal } from '../../aws/values.js'
 import { refresh, useRead } from '../../live.js'
-import * as session from '../../session.js'
+import { checkCurrent } from '../../preflight.js'
 import { on } from '../access/policyowner.js'
 import { policyName, policyOf, readPolicy, writePolicy } from './policy.js'
 
@@ -58,25 +57,20 @@ export function useNamesake({ kind, name }, key) {
 }
 
 /**
- * checkUnchanged reads the policy from the server, and throws if it differs from the cached one that
- * the form shows. Writing the cached permissions back could undo another administrator's restriction.
+ * checkUnchanged throws unless an application has the permissions that the form shows. Writing them back
+ * could undo another administrator's restriction.
  *
  * @param {Identity} identity @param {import('./policy.js').Permission[]} shown
  */
-export async function checkUnchanged(identity, shown) {
-  const read = getPolicy(identity)
-  try {
-    const { PolicyDocument } = await session.call(read, address.region)
-    const current = readPolicy(PolicyDocument)
-    if (current && equal(current, shown)) return
-  } catch (error) {
-    if (!isMissing(error)) throw error
-    if (!shown.length) return
-  }
+export const checkUnchanged = (identity, shown) =>
+  checkCurrent(getPolicy(identity), ({ PolicyDocument }) => equal(readPolicy(PolicyDocument), shown))
+    .catch(async error => {
+      if (!isMissing(error)) throw error
+      if (!shown.length) return
 
-  await refresh(read)
-  throw new Error(`The permissions of ${identity.name} changed while this page was open. Review them before you try again.`)
-}
+      await refresh(getPolicy(identity))
+      throw error
+    })
 
 /** create returns the operation that creates a user, or a role that trusts one principal. @param {Identity} identity @param {AWS.KeyMetadata} key @param {string} trusted an ARN */
 export function create({ kind, name }, key, trusted) {

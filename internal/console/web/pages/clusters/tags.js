@@ -2,15 +2,24 @@ import { ActionDialog } from '../../action.js'
 import { operation } from '../../aws/operation.js'
 import { Button } from '../../kit/button.js'
 import { Table } from '../../kit/table.js'
-import { html, useState } from '../../vendor/preact.js'
+import { checkCurrent } from '../../preflight.js'
+import { html, useLayoutEffect, useState } from '../../vendor/preact.js'
+import { UnseenTags, useTagEdit } from '../keys/tagedit.js'
 import { TagFields } from '../keys/tags.js'
 
 /** @typedef {{ Key: string, Value: string }} Tag */
 
-/** HsmTagFields edits the tags of a cluster or backup. KMS names their members differently. @param {{ tags: Tag[], onInput: (tags: Tag[]) => void }} props */
+/** @typedef {import('../keys/tags.js').Tag} KmsTag */
+
+/** KMS names the members of tags differently. @param {Tag[]} tags */
+const toKms = tags => tags.map(({ Key, Value }) => ({ TagKey: Key, TagValue: Value }))
+
+/** @param {KmsTag[]} tags */
+const fromKms = tags => tags.map(({ TagKey, TagValue }) => ({ Key: TagKey, Value: TagValue }))
+
+/** HsmTagFields edits the tags of a cluster or backup. @param {{ tags: Tag[], onInput: (tags: Tag[]) => void }} props */
 export const HsmTagFields = ({ tags, onInput }) => html`
-  <${TagFields} tags=${tags.map(({ Key, Value }) => ({ TagKey: Key, TagValue: Value }))}
-    onInput=${(/** @type {import('../keys/tags.js').Tag[]} */ next) => onInput(next.map(({ TagKey, TagValue }) => ({ Key: TagKey, Value: TagValue })))} />`
+  <${TagFields} tags=${toKms(tags)} onInput=${(/** @type {KmsTag[]} */ next) => onInput(fromKms(next))} />`
 
 /** ClusterTags is the tab Tags. @param {{ cluster: AWS.Cluster }} props */
 export function ClusterTags({ cluster }) {
@@ -26,16 +35,20 @@ export function ClusterTags({ cluster }) {
 
 /** @param {{ id: string, before: Tag[], onClose: () => void }} props */
 function EditTags({ id, before, onClose }) {
-  const [tags, setTags] = useState(before.length ? before : [{ Key: '', Value: '' }])
-  const TagList = tags.filter(tag => !before.some(old => old.Key === tag.Key && old.Value === tag.Value))
-  const TagKeyList = before.map(tag => tag.Key).filter(key => !tags.some(tag => tag.Key === key))
+  const { tags, setTags, written, removed, unseen, isShown } = useTagEdit([toKms(before)])
+  useLayoutEffect(() => { if (!tags.length) setTags([{ TagKey: '', TagValue: '' }]) }, [])
+
   const operations = [
-    ...(TagList.length ? [operation('cloudhsmv2', 'TagResource', { ResourceId: id, TagList })] : []),
-    ...(TagKeyList.length ? [operation('cloudhsmv2', 'UntagResource', { ResourceId: id, TagKeyList })] : []),
+    ...(written.length ? [operation('cloudhsmv2', 'TagResource', { ResourceId: id, TagList: fromKms(written) })] : []),
+    ...(removed.length ? [operation('cloudhsmv2', 'UntagResource', { ResourceId: id, TagKeyList: removed })] : []),
   ]
+  const check = () => checkCurrent(operation('cloudhsmv2', 'DescribeClusters'),
+    ({ Clusters }) => isShown(0, toKms(Clusters.find(({ ClusterId }) => ClusterId === id)?.TagList ?? [])))
+
   return html`
-    <${ActionDialog} title=${`Tags for ${id}`} submit="Save" operations=${operations} changed=${operations.length > 0} why=${!operations.length && 'No changes to save.'}
-      onCancel=${onClose} onDone=${onClose}>
-      <${HsmTagFields} tags=${tags} onInput=${setTags} />
+    <${ActionDialog} title=${`Tags for ${id}`} submit="Save" ...${{ operations, check }} changed=${operations.length > 0}
+      why=${!operations.length && 'No changes to save.'} onCancel=${onClose} onDone=${onClose}>
+      <${TagFields} tags=${tags} onInput=${setTags} />
+      <${UnseenTags} tags=${unseen} />
     <//>`
 }

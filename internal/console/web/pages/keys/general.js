@@ -4,10 +4,12 @@ import { operation } from '../../aws/operation.js'
 import { now } from '../../changes.js'
 import { Button } from '../../kit/button.js'
 import { Id } from '../../kit/copy.js'
-import { TextField } from '../../kit/fields.js'
+import { AreaField } from '../../kit/fields.js'
+import { Notice } from '../../kit/notice.js'
 import { Long } from '../../kit/text.js'
 import { Time, fromNow } from '../../kit/time.js'
 import { useRead } from '../../live.js'
+import { checkCurrent } from '../../preflight.js'
 import { Unread } from '../../problem.js'
 import { html, useState } from '../../vendor/preact.js'
 import { KeyNames } from './keynames.js'
@@ -50,13 +52,21 @@ function LastUse({ id }) {
 }
 
 /** @param {{ metadata: AWS.KeyMetadata, onClose: () => void }} props */
-function EditDescription({ metadata, onClose }) {
-  const [text, setText] = useState(metadata.Description)
-  const changed = text !== metadata.Description
+function EditDescription({ metadata: { KeyId, Description }, onClose }) {
+  const read = operation('kms', 'DescribeKey', { KeyId })
+  const stored = useRead(read).output?.KeyMetadata.Description ?? Description
+  const [edit, setEdit] = useState(/** @type {{ base: string, text: string } | null} */ (null))
+  const { base, text } = edit ?? { base: stored, text: stored }
+
+  const changed = text !== stored
+  const check = () => checkCurrent(read, ({ KeyMetadata }) => KeyMetadata.Description === stored)
+
   return html`
-    <${ActionDialog} title="Edit description" submit="Save" operations=${[operation('kms', 'UpdateKeyDescription', { KeyId: metadata.KeyId, Description: text })]}
-      changed=${changed} why=${!changed && 'No changes to save.'} onCancel=${onClose} onDone=${onClose}>
-      <${KeyNames} ids=${[metadata.KeyId]} />
-      <${TextField} label="Description" value=${text} onInput=${setText} maxlength="8192" />
+    <${ActionDialog} title="Edit description" submit="Save" operations=${[operation('kms', 'UpdateKeyDescription', { KeyId, Description: text })]}
+      ...${{ changed, check }} why=${!changed && 'No changes to save.'} onCancel=${onClose} onDone=${onClose}>
+      <${KeyNames} ids=${[KeyId]} />
+      <${AreaField} label="Description" value=${text} onInput=${(/** @type {string} */ text) => setEdit({ base, text })} rows="4" maxlength="8192" />
+      ${changed && stored !== base && html`
+        <${Notice} is="atRisk" title="Saving replaces this description, which someone has just written"><${Long}>${stored || '-'}<//><//>`}
     <//>`
 }

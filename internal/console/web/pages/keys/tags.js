@@ -3,10 +3,12 @@ import { operation } from '../../aws/operation.js'
 import { Button } from '../../kit/button.js'
 import { TextField } from '../../kit/fields.js'
 import { useReads } from '../../live.js'
+import { checkCurrent } from '../../preflight.js'
 import { Problem } from '../../problem.js'
-import { html, useState } from '../../vendor/preact.js'
+import { html } from '../../vendor/preact.js'
 import { theseKeys } from './dialogs.js'
 import { KeyNames } from './keynames.js'
+import { UnseenTags, useTagEdit } from './tagedit.js'
 
 /** @typedef {{ TagKey: string, TagValue: string }} Tag */
 
@@ -27,31 +29,26 @@ export function TagFields({ tags, onInput }) {
     </fieldset>`
 }
 
-/** tagOperations returns the calls that change the tags of keys. @param {string[]} ids @param {Tag[]} before @param {Tag[]} after */
-export function tagOperations(ids, before, after) {
-  const Tags = after.filter(tag => !before.some(old => old.TagKey === tag.TagKey && old.TagValue === tag.TagValue))
-  const TagKeys = before.map(tag => tag.TagKey).filter(name => !after.some(tag => tag.TagKey === name))
-  return ids.flatMap(KeyId => [
-    ...(Tags.length ? [operation('kms', 'TagResource', { KeyId, Tags })] : []),
-    ...(TagKeys.length ? [operation('kms', 'UntagResource', { KeyId, TagKeys })] : []),
-  ])
-}
-
 /** EditTags changes the tags that keys have in common. @param {import('./actions.js').FormProps} props */
 export function EditTags({ ids, onClose }) {
-  const answers = useReads(ids.map(id => operation('kms', 'ListResourceTags', { KeyId: id })))
-  const [changed, setTags] = useState(/** @type {Tag[] | null} */ (null))
-  const [first, ...others] = answers.map(({ output }) => output?.Tags)
-  const known = first && others.every(Boolean)
-  const common = known ? first.filter(tag => others.every(tags => tags?.some(one => one.TagKey === tag.TagKey && one.TagValue === tag.TagValue))) : []
-  const tags = changed ?? common
-  const operations = tagOperations(ids, common, tags)
+  const reads = ids.map(KeyId => operation('kms', 'ListResourceTags', { KeyId }))
+  const answers = useReads(reads)
+  const known = answers.every(({ output }) => output)
+  const { tags, setTags, written, removed, unseen, isShown } = useTagEdit(answers.map(({ output }) => output?.Tags ?? []))
+
+  const operations = [
+    ...(written.length ? ids.map(KeyId => operation('kms', 'TagResource', { KeyId, Tags: written })) : []),
+    ...(removed.length ? ids.map(KeyId => operation('kms', 'UntagResource', { KeyId, TagKeys: removed })) : []),
+  ]
+  const check = () => Promise.all(reads.map((read, n) => checkCurrent(read, ({ Tags }) => isShown(n, Tags))))
+
   return html`
-    <${ActionDialog} title=${`Tags for ${theseKeys(ids)}`} submit="Save changes" operations=${operations} changed=${operations.length > 0}
+    <${ActionDialog} title=${`Tags for ${theseKeys(ids)}`} submit="Save changes" ...${{ operations, check }} changed=${operations.length > 0}
       why=${(!known && 'Loading tags …') || (!operations.length && 'No changes to save.')} onCancel=${onClose} onDone=${onClose}>
       <${KeyNames} ids=${ids} />
       <${Problem} error=${answers.find(({ error }) => error)?.error} />
       ${ids.length > 1 && html`<p>Only tags that all selected keys share are shown.</p>`}
-      <${TagFields} tags=${tags} onInput=${setTags} />
+      ${known && html`<${TagFields} tags=${tags} onInput=${setTags} />`}
+      <${UnseenTags} tags=${unseen} />
     <//>`
 }

@@ -10,6 +10,7 @@ import { useRead } from '../../live.js'
 import { notify } from '../../notices.js'
 import { StoredPolicyField, useEdit } from '../../policies/edit.js'
 import { PolicyField } from '../../policies/field.js'
+import { checkCurrent } from '../../preflight.js'
 import { Problem } from '../../problem.js'
 import { html, useState } from '../../vendor/preact.js'
 import { compact, whyUnfinished } from '../access/document.js'
@@ -88,8 +89,10 @@ function EditContent({ guardrail, targets, stored, onClose }) {
   const edit = useEdit(stored)
   const savedBy = (/** @type {Record<string, any>} */ { requestParameters }) => requestParameters?.content
   const update = operation('organizations', 'UpdatePolicy', { PolicyId: guardrail.Id, Content: compact(edit.text) })
+  const read = operation('organizations', 'DescribePolicy', { PolicyId: guardrail.Id })
+  const check = () => checkCurrent(read, ({ Policy }) => edit.isShown(Policy.Content))
   return html`
-    <${ActionDialog} title=${`Edit ${guardrail.Name}`} submit="Save changes" operations=${[update]}
+    <${ActionDialog} title=${`Edit ${guardrail.Name}`} submit="Save changes" operations=${[update]} check=${check}
       changed=${edit.changed} why=${edit.why} onCancel=${onClose} onDone=${onClose}>
       <${Impact} some=${guardrail.targets} all=${targets} />
       <${StoredPolicyField} type=${guardrail.Type} label="Policy" ...${{ edit, savedBy }} of=${guardrail.Id} byLookup />

@@ -6,6 +6,7 @@ import { TextField } from '../../../kit/fields.js'
 import { bare } from '../../../kit/pasted.js'
 import { Table } from '../../../kit/table.js'
 import { useRead } from '../../../live.js'
+import { checkCurrent } from '../../../preflight.js'
 import { Problem } from '../../../problem.js'
 import { html, useState } from '../../../vendor/preact.js'
 import { KeyNames } from '../keynames.js'
@@ -51,12 +52,16 @@ function CreateAlias({ id, onClose }) {
     <//>`
 }
 
+/** checkTargets throws if somebody has moved one of the aliases to another key. @param {string} id @param {string[]} names */
+const checkTargets = (id, names) => checkCurrent(operation('kms', 'ListAliases', { KeyId: id }),
+  ({ Aliases }) => names.length > 0 && names.every(name => Aliases.some(({ AliasName }) => AliasName === name)))
+
 /** @param {FormProps} props */
 function MoveAliases({ id, names, onClose }) {
   const [target, setTarget] = useState('')
   return html`
     <${ActionDialog} title=${`Move ${names.join(', ')}`} submit="Move" operations=${names.map(AliasName => operation('kms', 'UpdateAlias', { AliasName, TargetKeyId: target }))}
-      changed=${target !== ''} onCancel=${onClose} onDone=${onClose}>
+      check=${() => checkTargets(id, names)} changed=${target !== ''} onCancel=${onClose} onDone=${onClose}>
       <${KeyNames} ids=${[id]} />
       <p>Applications that use the alias will encrypt with the target key, so they need permission to use that key. The current
         key can still decrypt existing data.</p>
@@ -69,7 +74,7 @@ function MoveAliases({ id, names, onClose }) {
 function DeleteAliases({ id, names, onClose }) {
   return html`
     <${ActionDialog} title=${names.length === 1 ? `Delete ${names[0]}?` : `Delete ${names.length} aliases?`} submit="Delete" operations=${names.map(AliasName => operation('kms', 'DeleteAlias', { AliasName }))}
-      onCancel=${onClose} onDone=${onClose}>
+      check=${() => checkTargets(id, names)} onCancel=${onClose} onDone=${onClose}>
       <${KeyNames} ids=${[id]} />
       <p>The key is not deleted. Requests that refer to it by ${names.length === 1 ? 'this alias' : 'these aliases'} will fail.</p>
     <//>`

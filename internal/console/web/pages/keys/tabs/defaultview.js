@@ -6,6 +6,7 @@ import { CheckField, TextField } from '../../../kit/fields.js'
 import { bare } from '../../../kit/pasted.js'
 import { Table } from '../../../kit/table.js'
 import { useRead } from '../../../live.js'
+import { checkCurrent } from '../../../preflight.js'
 import { Problem } from '../../../problem.js'
 import { html, useState } from '../../../vendor/preact.js'
 import { Actions } from '../accessactions.js'
@@ -96,12 +97,23 @@ function Principals({ metadata, policy, part, accessOf }) {
       <//>`}`
 }
 
-/** ChangePolicy replaces the policy of a key. @param {{ title: string, submit: string, id: string, policy: Policy, changed?: boolean, why?: string | false, onClose: () => void, children?: any }} props */
-const ChangePolicy = ({ id, policy, onClose, children, ...rest }) => html`
-  <${ActionDialog} ...${rest} operations=${[operation('kms', 'PutKeyPolicy', { KeyId: id, Policy: JSON.stringify(policy) })]} onCancel=${onClose} onDone=${onClose}>
-    <${KeyNames} ids=${[id]} />
-    ${children}
-  <//>`
+/**
+ * ChangePolicy replaces the policy of a key with one that was derived from the policy that the page shows.
+ *
+ * @param {{ title: string, submit: string, id: string, policy: Policy, changed?: boolean, why?: string | false, onClose: () => void, children?: any }} props
+ */
+function ChangePolicy({ id, policy, onClose, children, ...rest }) {
+  const read = operation('kms', 'GetKeyPolicy', { KeyId: id })
+  const shown = useRead(read).output?.Policy
+  const check = () => checkCurrent(read, ({ Policy }) => Policy === shown)
+
+  return html`
+    <${ActionDialog} ...${rest} operations=${[operation('kms', 'PutKeyPolicy', { KeyId: id, Policy: JSON.stringify(policy) })]}
+      check=${check} onCancel=${onClose} onDone=${onClose}>
+      <${KeyNames} ids=${[id]} />
+      ${children}
+    <//>`
+}
 
 /** @typedef {{ title: string, rows: string[], metadata: AWS.KeyMetadata, changed: (next: string[]) => Policy, onClose: () => void }} AddProps */
 
