@@ -118,8 +118,8 @@ func openWriter(ctx context.Context, path string, create bool) (*sql.DB, error) 
 		return nil, fmt.Errorf("opening the database: %w", err)
 	}
 	db.SetMaxOpenConns(1)
-	if !create {
-		err = requireTables(ctx, db)
+	if err = requireTables(ctx, db); create && errors.Is(err, sqlstore.ErrEmpty) {
+		err = createSchema(ctx, db)
 	}
 	if err == nil {
 		err = migrate(ctx, db, sqlstore.NewestMigration(migrations))
