@@ -10,12 +10,11 @@ import (
 )
 
 var dialect = sqlstore.Dialect{
-	Revocations:      25,
-	Registrations:    30,
-	Issuers:          32,
-	Machines:         true,
-	LockSessions:     `LOCK TABLE sign_in, session IN SHARE ROW EXCLUSIVE MODE`, // in the order in which changes write them
-	CachesStatements: true,
+	Revocations:   25,
+	Registrations: 30,
+	Issuers:       32,
+	Machines:      true,
+	LockSessions:  `LOCK TABLE sign_in, session IN SHARE ROW EXCLUSIVE MODE`, // in the order in which changes write them
 	// Rows are written in the order of the primary key, so that two transactions cannot block each other.
 	SaveUses: `INSERT INTO kms_last_usage (account, region, key_id, operation, used_ms, event_id, request_id)
 		SELECT k.account, k.region, k.id, u.operation, u.used, u."eventId", u."requestId"

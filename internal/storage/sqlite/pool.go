@@ -1,6 +1,7 @@
 package sqlite
 
 import (
+	"context"
 	"database/sql"
 	"database/sql/driver"
 	"time"
@@ -11,9 +12,10 @@ import (
 // closeTimeout limits the wait for connections that are still in use when their pool closes.
 const closeTimeout = 5 * time.Second
 
-// openPool is sql.Open, but the pool's Close also waits for its connections. database/sql may
-// open and close them in the background after a query was cancelled. The last one checkpoints the
-// write-ahead log, which must happen before the data directory is unlocked or the process exits.
+// openPool is sql.Open, but connections cache their statements, and the pool's Close waits for them.
+// database/sql may open and close them in the background after a query was cancelled. The last one
+// checkpoints the write-ahead log, which must happen before the data directory is unlocked or the
+// process exits.
 func openPool(uri string) (*sql.DB, error) {
 	inner, err := sqlite3.NewConnector(uri)
 	if err != nil {
@@ -28,6 +30,15 @@ func openPool(uri string) (*sql.DB, error) {
 type waitingConnector struct {
 	driver.Connector
 	pool *sql.DB
+}
+
+// Connect implements driver.Connector.
+func (c *waitingConnector) Connect(ctx context.Context) (driver.Conn, error) {
+	conn, err := c.Connector.Connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return &cachingConn{conn.(driverConn), make(map[string]statement)}, nil
 }
 
 // Close is the last step of the pool's Close. A timeout is not an error, because the log then

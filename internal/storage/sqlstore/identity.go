@@ -2,7 +2,6 @@ package sqlstore
 
 import (
 	"context"
-	"database/sql"
 	"maps"
 	"slices"
 	"strings"
@@ -19,20 +18,11 @@ func (db *DB) Identity() identity.Store {
 
 type identities struct {
 	identityReader
-	db       *DB
-	prepared statements
+	db *DB
 }
 
-func (s *identities) Change(ctx context.Context, event *audit.Event, fn func(identity.Tx) error) (err error) {
-	// Prepared, because SQLite compiles the triggers of iam_entity with each statement.
-	limited, lasting := s.db.read.limited(ctx, entityTable.insertSQL), make(map[string]*sql.Stmt)
-	for _, statement := range []string{entityTable.insertSQL, entityTable.updateSQL} {
-		if lasting[statement], err = s.prepared.on(limited, s.db.write, statement); err != nil {
-			return s.db.engine.Explain(explainSlow(limited, err))
-		}
-	}
+func (s *identities) Change(ctx context.Context, event *audit.Event, fn func(identity.Tx) error) error {
 	return s.db.change(ctx, event, func(t transaction) error {
-		t.lasting = lasting
 		return fn(identityTx{identityReader{t}, t})
 	})
 }

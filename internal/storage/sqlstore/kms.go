@@ -16,11 +16,10 @@ import (
 )
 
 // KMS returns the store of keys, aliases and grants.
-func (db *DB) KMS() keys.Store { return &kmsStore{db, &preparing{reader: db.read}} }
+func (db *DB) KMS() keys.Store { return &kmsStore{db} }
 
 type kmsStore struct {
-	db     *DB
-	misses *preparing // for cache misses of API calls
+	db *DB
 }
 
 // keyTable needs no proof of due_ms, because due work checks the dates in the other columns.
@@ -88,11 +87,11 @@ const (
 )
 
 func (s *kmsStore) Key(ctx context.Context, scope arn.Scope, id string) (*keys.Key, error) {
-	return selectKey.one(ctx, s.misses, scope.Account, scope.Region, id)
+	return selectKey.one(ctx, s.db.read, scope.Account, scope.Region, id)
 }
 
 func (s *kmsStore) Alias(ctx context.Context, scope arn.Scope, name string) (*keys.Alias, error) {
-	return selectAlias.one(ctx, s.misses, scope.Account, scope.Region, name)
+	return selectAlias.one(ctx, s.db.read, scope.Account, scope.Region, name)
 }
 
 func (s *kmsStore) Keys(ctx context.Context, scope arn.Scope, after string, limit int) ([]string, error) {

@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"keyward/internal/api/operation"
@@ -87,37 +86,3 @@ func (r reader) QueryRowContext(ctx context.Context, query string, args ...any) 
 }
 
 func (r reader) verifier(ctx context.Context) verifier { return r.db.newVerifier(ctx) }
-
-// statements has prepared statements by their text. Closing the database closes them.
-type statements struct{ all sync.Map }
-
-// on prepares a statement at its first use.
-func (s *statements) on(ctx context.Context, db *sql.DB, query string) (*sql.Stmt, error) {
-	if stmt, ok := s.all.Load(query); ok {
-		return stmt.(*sql.Stmt), nil
-	}
-	stmt, err := db.PrepareContext(ctx, query)
-	if err != nil {
-		return nil, err
-	}
-	if first, lost := s.all.LoadOrStore(query, stmt); lost { // another call was faster
-		return first.(*sql.Stmt), stmt.Close()
-	}
-	return stmt, nil
-}
-
-// preparing is a reader for a few frequent queries.
-type preparing struct {
-	reader
-	statements
-}
-
-// QueryContext implements queryer.
-func (p *preparing) QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error) {
-	ctx = p.limited(ctx, query)
-	stmt, err := p.on(ctx, p.DB, query)
-	if err != nil {
-		return nil, err
-	}
-	return stmt.QueryContext(ctx, args...)
-}

@@ -323,9 +323,6 @@ func (db *DB) storeCovered(ctx context.Context, by rootkey.SecretID, statement s
 		if _, err := t.requireCurrent(by); err != nil {
 			return err
 		}
-		if err := t.prepare(statement); err != nil {
-			return err
-		}
 		for _, args := range each {
 			if err := t.exec(statement, args...); err != nil {
 				return err

@@ -87,8 +87,6 @@ type Dialect struct {
 	SegmentWriters string
 	// LastSegment selects the last number that was taken for a row of trail_segment, or 0.
 	LastSegment string
-	// CachesStatements is set if the driver compiles each statement only once, so that preparing it would only add round trips.
-	CachesStatements bool
 	// LockSessions makes other transactions wait before they write to the tables sign_in and session. It is empty if one change runs at a time.
 	LockSessions string
 	// Revocations is the number of the migration that added the table iam_revocation.

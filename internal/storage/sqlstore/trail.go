@@ -51,9 +51,6 @@ const insertSegment = `INSERT INTO trail_segment (account, region, first_ms, las
 
 // insertSegments also sets the segments' Seq.
 func (t transaction) insertSegments(segments []*cloudtrail.Segment) error {
-	if err := t.prepare(insertSegment); err != nil {
-		return err
-	}
 	if tune := t.db.dialect.TuneForManyKeys; tune != "" && len(segments) > 0 && segments[0].Summary != nil {
 		if err := t.exec(tune); err != nil {
 			return err

@@ -15,8 +15,6 @@ type transaction struct {
 	db        *DB
 	operation string // see ChangeLog.Add
 	replaced  *[]record
-	prepared  map[string]*sql.Stmt // by their text; see prepare
-	lasting   map[string]*sql.Stmt // likewise, but prepared for all transactions
 	verifies  verifier
 	secret    *rootkey.SecretID // the result of currentSecret, or zero
 }
@@ -39,39 +37,12 @@ func (t transaction) QueryContext(_ context.Context, query string, args ...any) 
 
 // QueryRowContext implements queryer.
 func (t transaction) QueryRowContext(_ context.Context, query string, args ...any) *sql.Row {
-	if s := t.prepared[query]; s != nil {
-		return s.QueryRowContext(t.ctx, args...)
-	}
 	return t.tx.QueryRowContext(t.ctx, query, args...)
 }
 
 func (t transaction) exec(query string, args ...any) error {
-	_, err := t.execute(query, args)
+	_, err := t.tx.ExecContext(t.ctx, query, args...)
 	return err
-}
-
-func (t transaction) execute(query string, args []any) (sql.Result, error) {
-	if s := t.prepared[query]; s != nil {
-		return s.ExecContext(t.ctx, args...)
-	}
-	if s := t.lasting[query]; s != nil {
-		return t.tx.StmtContext(t.ctx, s).ExecContext(t.ctx, args...)
-	}
-	return t.tx.ExecContext(t.ctx, query, args...)
-}
-
-// prepare compiles statements that exec or QueryRowContext will run many times. They are closed when the transaction ends.
-func (t *transaction) prepare(queries ...string) (err error) {
-	if t.db.dialect.CachesStatements {
-		return nil
-	}
-	t.prepared = make(map[string]*sql.Stmt)
-	for _, query := range queries {
-		if t.prepared[query], err = t.tx.PrepareContext(t.ctx, query); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // insert runs an INSERT of one row. It returns fault.ErrExists if a value that must be unique is taken. The transaction can
@@ -96,7 +67,7 @@ func (t transaction) modify(query string, args ...any) error {
 
 // changeOne runs a statement, and returns unchanged if it changes nothing.
 func (t transaction) changeOne(unchanged error, query string, args ...any) error {
-	result, err := t.execute(query, args)
+	result, err := t.tx.ExecContext(t.ctx, query, args...)
 	if err != nil {
 		if t.db.engine.Duplicate(err) {
 			return fault.ErrExists
