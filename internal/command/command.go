@@ -15,10 +15,12 @@ import (
 	"path/filepath"
 	"reflect"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/alecthomas/kong"
 
+	"keyward/internal/base/settings"
 	"keyward/internal/command/access"
 	"keyward/internal/command/backups"
 	"keyward/internal/command/cli"
@@ -114,8 +116,8 @@ var groups = kong.Groups{
 }
 
 // NewParser returns the parser of the command line. After it has printed the help or the version, it panics with an ExitStatus.
-func NewParser(env cli.Env) *kong.Kong {
-	return kong.Must(new(commands),
+func NewParser(env cli.Env, options ...kong.Option) *kong.Kong {
+	return kong.Must(new(commands), append(options,
 		kong.Name("keyward"),
 		kong.Description(description),
 		kong.Writers(env.Stdout, env.Stderr),
@@ -128,11 +130,13 @@ func NewParser(env cli.Env) *kong.Kong {
 		flagvalue.RejectEmpty(),
 		kong.Vars{"version": cli.Version()},
 		groups,
-	)
+	)...)
 }
 
 // Run runs one command and returns the process's exit status.
-func Run(ctx context.Context, env cli.Env) int { return run(ctx, NewParser(env), env) }
+func Run(ctx context.Context, env cli.Env) int {
+	return run(ctx, NewParser(env, onlyCommandOf(env.Args)...), env)
+}
 
 func run(ctx context.Context, parser *kong.Kong, env cli.Env) (status int) {
 	defer func() {
@@ -144,6 +148,7 @@ func run(ctx context.Context, parser *kong.Kong, env cli.Env) (status int) {
 			panic(r)
 		}
 	}()
+	whole := sync.OnceValue(func() *kong.Kong { return NewParser(env) })
 	args := env.Args
 	if len(args) == 0 {
 		args = []string{"--help"}
@@ -163,10 +168,10 @@ func run(ctx context.Context, parser *kong.Kong, env cli.Env) (status int) {
 		err = cmp.Or(cli.CheckDatabaseFlags(parsed), cli.ReadDataVariable(parsed, &env))
 	}
 	if err != nil {
-		_ = env.Report(misused(parser.Model, args, err))
+		_ = env.Report(misused(whole().Model, args, err))
 		return 2
 	}
-	env.Schema = daemon.SchemaOf(parser)
+	env.Schema = func(args ...string) settings.Flags { return daemon.SchemaOf(whole())(args...) }
 	env.Run = Run
 	command := parsed.Selected().Target.Addr().Interface()
 	if err := cli.ReadDatabaseVariable(parsed, env); err != nil {
