@@ -215,7 +215,7 @@ func (n *node) openFiles(ctx context.Context) error {
 		// Marks the directory as in use before the first file is due. A delivery reports any failure.
 		_ = durable.Mkdir(filepath.Join(n.config.Trail, cloudtrail.LogsDir))
 	}
-	return n.openTrail(ctx, n.config.Trail, true)
+	return n.openTrail(ctx, n.config.Trail, true, false)
 }
 
 func (n *node) openRootKey(ctx context.Context) error {

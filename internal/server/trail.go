@@ -17,8 +17,8 @@ const lastDeliveryTimeout = 20 * time.Second
 
 // openTrail starts the audit trail, whose files are delivered to a directory. An empty dir means that this process delivers none. shared is
 // set if other processes use the database. openTrail runs before the services are opened, so that the trail is closed after them and also
-// delivers their last events.
-func (i *core) openTrail(ctx context.Context, dir string, shared bool) error {
+// delivers their last events, unless the directory is discarded afterwards.
+func (i *core) openTrail(ctx context.Context, dir string, shared, discarded bool) error {
 	bucket, err := cloudtrail.ChooseBucket(ctx, i.data.DB, i.common.TrailBucket)
 	if err != nil {
 		return err
@@ -36,7 +36,7 @@ func (i *core) openTrail(ctx context.Context, dir string, shared bool) error {
 		},
 	})
 	i.onClose(func() error {
-		if dir == "" || i.work.IsClosed() || i.horizon.Outvoted() {
+		if dir == "" || discarded || i.work.IsClosed() || i.horizon.Outvoted() {
 			return nil
 		}
 

@@ -157,7 +157,7 @@ func (i *standalone) openNetwork(context.Context) error {
 
 // openFiles starts the audit trail and its files.
 func (i *standalone) openFiles(ctx context.Context) error {
-	return i.openTrail(ctx, i.config.path(installation.TrailDir), false)
+	return i.openTrail(ctx, i.config.path(installation.TrailDir), false, i.config.Temporary)
 }
 
 func (i *standalone) openRootKey(ctx context.Context) error { return i.keepRootKey(ctx, i.data.Dir) }
