@@ -53,7 +53,7 @@ const (
 	clusterTag = "keyward:example"
 	kmsuser    = "kmsuser"
 
-	pollInterval = 50 * time.Millisecond
+	pollInterval = 10 * time.Millisecond
 	usualStep    = time.Second // a step takes less on an ordinary machine
 	stepTimeout  = 60 * time.Second
 )

@@ -153,9 +153,18 @@ func (g *group) start(d *device, logger hclog.Logger) error {
 	}
 	g.state.opened = g.node.sessions.opened
 	g.state.auditor = &auditor{log: g.node.audit, incarnation: d.IncarnationID, dir: d.RaftDir}
+	if d.Start == startBootstrap {
+		config.HeartbeatTimeout++ // see campaignNow
+		config.ElectionTimeout++
+	}
 	g.raft, err = raft.NewRaft(config, g.state, g.storage.log, g.storage.log, g.storage.snapshots, g.transport)
 	if err != nil {
 		return errors.Join(fmt.Errorf("hsmnode: starting replication: %w", err), g.state.restoreError())
+	}
+	if d.Start == startBootstrap {
+		if err := g.campaignNow(); err != nil {
+			return fmt.Errorf("hsmnode: starting replication: %w", err)
+		}
 	}
 	if d.Start == startBootstrap || d.Start == startRecover {
 		if err := g.node.vault.update(func(d *device) error { d.Start = startNormal; return nil }); err != nil {
@@ -168,6 +177,15 @@ func (g *group) start(d *device, logger hclog.Logger) error {
 	g.work.Go(g.compact)
 	g.work.Go(g.keepPurging)
 	return nil
+}
+
+// campaignNow spares a new cluster's only voter the wait for a leader that cannot exist. Raft has no call
+// for that, but it checks for a leader immediately when its heartbeat timeout is shortened.
+func (g *group) campaignNow() error {
+	config := g.raft.ReloadableConfig()
+	config.HeartbeatTimeout = heartbeat
+	config.ElectionTimeout = heartbeat
+	return g.raft.ReloadConfig(config)
 }
 
 // prepare prepares the storage. A crash may have interrupted it before, so every step can be repeated.

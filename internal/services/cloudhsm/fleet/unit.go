@@ -24,6 +24,12 @@ const (
 	checkTimeout      = time.Second // an HSM that does not reply in this time is not live
 )
 
+// A new process is checked more often, because its cluster waits for it to become ready.
+const (
+	earlyCheckInterval = 20 * time.Millisecond
+	earlyChecks        = 2 * time.Second
+)
+
 // hangTime is how long a process may leave all status requests unanswered before it is killed and restarted. If other
 // HSMs can continue without it, it is fenced long before.
 const hangTime = 10 * time.Second
@@ -130,8 +136,10 @@ func (u *unit) watch(p *process) error {
 		case <-ctx.Done():
 		}
 	}()
-	ticker := time.NewTicker(checkInterval)
+	ticker := time.NewTicker(earlyCheckInterval)
 	defer ticker.Stop()
+	slowDown := time.AfterFunc(earlyChecks, func() { ticker.Reset(checkInterval) })
+	defer slowDown.Stop()
 	answered, swapped := time.Now(), u.fleet.watchFolder(u.spec.HsmID)
 	for {
 		u.checkHealth(ctx)
