@@ -89,11 +89,20 @@ func (c *Cluster) callNth(ctx context.Context, n int, need access, op hsmproto.O
 // wake-ups, which cost more than the HSM's work for a call.
 const turn = 64
 
+// nextTurn returns the number of the HSM that a call starts with. An HSM lets one connection use only
+// half of its CPUs for private keys, so these calls alternate.
+func (c *Cluster) nextTurn(op hsmproto.Op) uint64 {
+	if op == hsmproto.OpSign || op == hsmproto.OpDecryptPrivate {
+		return c.private.Add(1)
+	}
+	return c.calls.Add(1) / turn
+}
+
 // tryEach tries each connection once, starting with the HSM whose turn it is. It returns errNoneLeft if no HSM replied, or
 // the refusal if an HSM replied that it cannot serve the request.
 func (c *Cluster) tryEach(ctx context.Context, links []*link, op hsmproto.Op, in, out any) error {
 	result := errNoneLeft
-	start, n := c.calls.Add(1)/turn, uint64(len(links))
+	start, n := c.nextTurn(op), uint64(len(links))
 	if n > 1 && links[start%n].slow.Load() {
 		start++
 	}

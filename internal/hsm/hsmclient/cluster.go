@@ -18,6 +18,7 @@ type Cluster struct {
 
 	view     atomic.Pointer[view]
 	calls    atomic.Uint64 // decides whose turn it is
+	private  atomic.Uint64 // the same, for calls that use private keys
 	changer  atomic.Int64  // the connection that gets changes, as an argument of callNth
 	sessions sessions
 

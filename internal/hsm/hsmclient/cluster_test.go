@@ -637,3 +637,26 @@ func BenchmarkEncrypt(b *testing.B) {
 		})
 	}
 }
+
+// An HSM gives one connection only half of its CPUs for private keys.
+func TestSignaturesAlternate(t *testing.T) {
+	fake, hsms := newFakeCluster(t, 2)
+	client := fake.connected(t, nil, hsms...)
+
+	var signers sync.Map
+	fake.setFate(func(h *fakeHsm, op hsmproto.Op) fate {
+		if op == hsmproto.OpSign {
+			signers.Store(h, true)
+		}
+		return serve
+	})
+	for range 2 {
+		_, _ = client.Sign(t.Context(), encrypting) // the fake has no such key
+	}
+
+	for n, h := range hsms {
+		if _, signed := signers.Load(h); !signed {
+			t.Errorf("HSM %d received no request", n)
+		}
+	}
+}

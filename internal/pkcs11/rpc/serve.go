@@ -54,6 +54,7 @@ type server struct {
 	version byte
 	in      *bufio.Reader
 	calls   sync.WaitGroup
+	idle    chan func() // received by the goroutines of finished calls
 	room    *semaphore.Weighted
 
 	writing sync.Mutex // guards out
@@ -64,6 +65,7 @@ type server struct {
 func Serve(ctx context.Context, in io.Reader, out io.Writer, module Module) error {
 	ctx, cancel := context.WithCancel(ctx)
 	s := &server{module: module, in: bufio.NewReader(in), out: out, room: semaphore.NewWeighted(maxInProgress)}
+	s.idle = make(chan func())
 	defer s.calls.Wait()
 	defer cancel() // the results of calls in progress are not needed
 	var err error
@@ -161,7 +163,7 @@ func (s *server) next(ctx context.Context) (finished bool, _ error) {
 	if invalid == nil && call.Function == "C_Finalize" {
 		return true, s.execute(ctx, id, code, call)
 	}
-	s.calls.Go(func() { // if the client has ended, the reader notices it, too
+	s.start(ctx, func() { // if the client has ended, the reader notices it, too
 		defer s.room.Release(cost)
 		defer clear(body) // may have a PIN
 		if invalid != nil {
@@ -172,6 +174,27 @@ func (s *server) next(ctx context.Context) (finished bool, _ error) {
 		_ = s.execute(ctx, id, code, call)
 	})
 	return false, nil
+}
+
+// start runs a call concurrently. It prefers an idle goroutine, because a new one must first grow its stack.
+func (s *server) start(ctx context.Context, call func()) {
+	select {
+	case s.idle <- call:
+		return
+	default:
+	}
+
+	s.calls.Go(func() {
+		for {
+			call()
+
+			select {
+			case call = <-s.idle:
+			case <-ctx.Done():
+				return
+			}
+		}
+	})
 }
 
 func (s *server) parse(body []byte) (_ *Call, code uint32, _ error) {
