@@ -21,7 +21,14 @@ type peer struct{ library, address, pin, data string }
 func newPeers(t testing.TB) (keyward, softhsm peer) {
 	t.Helper()
 	initSoftHSM(t)
-	i := keywardtest.Start(t, keywardtest.Options{})
+	keyward = startPeer(t, "")
+	return keyward, peer{keyward.library, "|p11-kit remote " + library, softHSMPin, ""}
+}
+
+// startPeer starts an installation of a program, or of this version.
+func startPeer(t testing.TB, program string) peer {
+	t.Helper()
+	i := keywardtest.Start(t, keywardtest.Options{Binary: program})
 	const user, password = "tester", "tester-password"
 	printed := i.Shell(t.TempDir(), `export CLOUDHSM_ROLE=admin CLOUDHSM_PIN=admin:$(cat "$KEYWARD_DATA/ExampleKeyStore/admin-password")
 keyward cloudhsm-cli user create --role crypto-user --username `+user+` --password `+password+` >&2
@@ -30,7 +37,7 @@ echo "$KEYWARD_PKCS11_MODULE=$P11_KIT_SERVER_ADDRESS"`, "")
 	if _, err := os.Stat(module); err != nil {
 		t.Skipf("p11-kit's library is not installed: %v", err)
 	}
-	return peer{module, address, user + ":" + password, i.Data}, peer{module, "|p11-kit remote " + library, softHSMPin, ""}
+	return peer{module, address, user + ":" + password, i.Data}
 }
 
 // ownLibrary builds keyward's PKCS #11 library beside the program, and returns its path.
@@ -42,13 +49,22 @@ func ownLibrary(t testing.TB) string {
 // BenchmarkPKCS11 signs in programs with 1 and 16 threads: through keyward's library, through p11-kit's, and with SoftHSM2 in the program.
 func BenchmarkPKCS11(b *testing.B) {
 	ours, _ := newPeers(b)
+	baseline := baselineToken(b)
 	b.Setenv("KEYWARD_DATA", ours.data)
 	own := newToken(b, ownLibrary(b), ours.pin)
 	forwarded, softhsm := ours.load(b), newToken(b, library, softHSMPin)
 	for _, threads := range []int{1, callers} {
 		for name, sign := range map[string]func(*token) work{"RSA-2048": (*token).signRSA, "P-256": (*token).signEC} {
 			b.Run(fmt.Sprintf("%s/threads=%d", name, threads), func(b *testing.B) {
-				rates := takeTurns(b, threads, sign(own), sign(forwarded), sign(softhsm))
+				all := []work{sign(own), sign(forwarded), sign(softhsm)}
+				if baseline != nil {
+					all = append(all, sign(baseline))
+				}
+
+				rates := takeTurns(b, threads, all...)
+				if baseline != nil {
+					b.ReportMetric(rates[0]/rates[3], "of-baseline")
+				}
 				b.ReportMetric(rates[0], "library/s")
 				b.ReportMetric(rates[1], "p11-kit/s")
 				b.ReportMetric(rates[2], "softhsm/s")
@@ -57,6 +73,21 @@ func BenchmarkPKCS11(b *testing.B) {
 			})
 		}
 	}
+}
+
+// baselineToken returns a token of the program in KEYWARD_BASELINE, or nil. The library starts the program beside it.
+func baselineToken(b *testing.B) *token {
+	program := os.Getenv("KEYWARD_BASELINE")
+	if program == "" {
+		return nil
+	}
+
+	dir := b.TempDir()
+	must.Do(b, os.Symlink(program, filepath.Join(dir, "keyward")))
+	p := startPeer(b, program)
+
+	b.Setenv("KEYWARD_DATA", p.data)
+	return newToken(b, keywardtest.BuildLibrary(b, dir), p.pin)
 }
 
 // load loads a copy of the library, because the library reads the address only once.

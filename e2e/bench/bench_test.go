@@ -175,8 +175,12 @@ func signedCalls(b *testing.B, address, operation string, input map[string]any, 
 func signedCall(b *testing.B, address, operation string, input map[string]any, caller aws.Credentials) *http.Request {
 	r, body := post(address, "/", input)
 	r.Header.Set("Content-Type", "application/x-amz-json-1.1")
-	r.Header.Set("X-Amz-Target", "TrentService."+operation)
-	return must.Get(r, v4.NewSigner().SignHTTP(b.Context(), caller, r, fmt.Sprintf("%x", sha256.Sum256(body)), "kms", "us-east-1", time.Now()))
+	service := "keyward"
+	if !strings.HasPrefix(operation, "Keyward.") {
+		service, operation = "kms", "TrentService."+operation
+	}
+	r.Header.Set("X-Amz-Target", operation)
+	return must.Get(r, v4.NewSigner().SignHTTP(b.Context(), caller, r, fmt.Sprintf("%x", sha256.Sum256(body)), service, "us-east-1", time.Now()))
 }
 
 // send returns the JSON of the answer to a request.

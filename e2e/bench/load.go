@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/http/httputil"
 	"slices"
 	"strconv"
 	"strings"
@@ -119,7 +120,7 @@ func (r *replayer) replay(more func(now time.Time) bool) (waits []time.Duration,
 	return waits, nil
 }
 
-// skipAnswer reads one response, which must have a Content-Length.
+// skipAnswer reads one response.
 func skipAnswer(r *bufio.Reader) error {
 	status, err := r.ReadString('\n')
 	if err != nil {
@@ -142,7 +143,7 @@ func skipAnswer(r *bufio.Reader) error {
 		}
 	}
 	if length < 0 {
-		return errors.New("bench: an answer without Content-Length")
+		return skipChunks(r, status)
 	}
 	body := make([]byte, min(length, 512))
 	n, err := io.ReadFull(r, body)
@@ -153,5 +154,18 @@ func skipAnswer(r *bufio.Reader) error {
 		return fmt.Errorf("bench: %s %s", strings.TrimSpace(status), body)
 	}
 	_, err = r.Discard(length - n)
+	return err
+}
+
+// skipChunks reads a body without a Content-Length, and the empty line after it.
+func skipChunks(r *bufio.Reader, status string) error {
+	if !strings.Contains(status, " 200 ") {
+		return fmt.Errorf("bench: %s", strings.TrimSpace(status))
+	}
+	if _, err := io.Copy(io.Discard, httputil.NewChunkedReader(r)); err != nil {
+		return err
+	}
+
+	_, err := r.ReadSlice('\n')
 	return err
 }
