@@ -126,6 +126,9 @@ type TrailService struct {
 	LastRestore func(context.Context) (*diagnosis.Restore, error)
 	// Serving reports false when the process stops or the installation is closed. Calls that wait for news then return.
 	Serving func() bool
+
+	Identity *identity.Service
+	Services []operation.Service // all APIs of the endpoint, including this one
 }
 
 // InstallationService has the operations on backups, the root key and the clock.
@@ -411,7 +414,7 @@ func (g *Groups) table() []operation.Row {
 		inAccount(needing(operation.Read("GetOverload", g.Doctor.getOverload), "cloudtrail:LookupEvents")),
 		inAccount(needing(operation.Read("GetHistory", g.Trail.getHistory, "Resources", "Since", "MaxResults", "NextToken"), "cloudtrail:LookupEvents")),
 		inAccount(needing(operation.Read("FindEvents", g.Trail.findEvents, "LookupAttributes", "OnlyRefused", "StartTime", "EndTime",
-			"OnlyDenied", "OnlyCryptographic", "RequestId", "AuthorizationId",
+			"OnlyDenied", "OnlyCryptographic", "RequestId", "AuthorizationId", "ResolveNames",
 			"MaxResults", "NextToken"), "cloudtrail:LookupEvents")),
 		inAccount(likeIAMToolbox(operation.Read("ExplainRefusal", g.People.explainRefusal, "AuthorizationId"))),
 		inAccount(needing(operation.Read("GetKeyUse", g.Trail.getKeyUse, "KeyId", "Since", "Until"), "cloudtrail:LookupEvents")),

@@ -323,10 +323,12 @@ func (i *core) services() []operation.Service {
 	people := sts.NewSignIn(i.identity, i.tokens, i.data.Home.Account)
 	kmsAPI := i.keys.API()
 	kmsAPI.Rows = append(kmsAPI.Rows, kms.OnNoKey(i.stores.Rows())...)
-	return []operation.Service{
+	all := []operation.Service{
 		kmsAPI, i.clusters.API(), iam.API(i.identity), sts.API(i.identity, i.tokens), i.refusals.API(), i.network.API(), i.trail.API(),
 		i.tagging().API(), i.organizations().API(), oauth.API(i.identity, people, i.data.Root), i.operator(people),
 	}
+	i.operators.Trail.Services = all
+	return all
 }
 
 func (i *core) organizations() *organizations.Service {
@@ -356,7 +358,7 @@ func (i *core) operator(people *sts.SignIn) operation.Service {
 			OpenSealProof: i.data.OpenSealProof, ReopenAccount: i.organizations().Reopen,
 		},
 		Trail: operator.TrailService{
-			Trail: i.trail, SelfChecks: i.selfCheck, LastRestore: i.data.DescribeRestore,
+			Trail: i.trail, SelfChecks: i.selfCheck, LastRestore: i.data.DescribeRestore, Identity: i.identity,
 			Serving: func() bool { return !i.stopping.Load() && !i.calls.IsClosed() },
 		},
 		Installation: operator.InstallationService{

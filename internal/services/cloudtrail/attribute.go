@@ -30,6 +30,10 @@ func (a attribute) matches(f *facts) bool {
 		return slices.ContainsFunc(f.targets, wanted(a.value).finds)
 	case types.LookupAttributeKeyResourceType:
 		return slices.ContainsFunc(f.targets, func(t target) bool { return t.kind == a.value })
+	case KeyRoleName:
+		return strings.EqualFold(f.roleName(), a.value)
+	case KeyChangeName:
+		return !f.readOnly && strings.EqualFold(f.eventName, a.value)
 	default:
 		return a == attribute{}
 	}
@@ -47,6 +51,10 @@ func (a attribute) terms(scope arn.Scope) []int64 {
 			all = append(all, concerns(name).term(scope))
 		}
 		return append(all, targeted(t.name).term(scope))
+	case KeyRoleName:
+		return attribute{}.terms(scope)
+	case KeyChangeName:
+		return onlyChanges.terms(scope)
 	default:
 		return all
 	}
@@ -55,6 +63,12 @@ func (a attribute) terms(scope arn.Scope) []int64 {
 // mayMatch reports whether a record can have the attribute, without decoding it. All values are in the text of a record, except for "root"
 // and the targets of changes, but some of their characters may be encoded.
 func (a attribute) mayMatch(record []byte) bool {
+	if a.key == KeyRoleName {
+		return bytes.Contains(record, hasIssuer)
+	}
+	if a.key == KeyChangeName {
+		return !bytes.Contains(record, readsOnly)
+	}
 	if (a.key == types.LookupAttributeKeyResourceName || a.key == types.LookupAttributeKeyResourceType) && !bytes.Contains(record, readsOnly) {
 		return true
 	}

@@ -183,8 +183,8 @@ type Search struct {
 	ID         []byte // prefix of an event ID that must be in Segment.IDs; nil for any
 	Start, End time.Time
 
-	// InSummary, unless it is empty, also selects the deferred segments of Scope whose summary contains it.
-	InSummary []byte
+	// InSummary also selects the deferred segments of Scope whose summary contains one of its items.
+	InSummary [][]byte
 	Scope     arn.Scope
 }
 

@@ -26,6 +26,10 @@ type Filter struct {
 	OnlyDenied        bool // calls that failed for lack of a permission
 	OnlyCryptographic bool // the operations that Minutes counts
 	IDs               CallIDs
+
+	// AnyOf has lists of alternatives. An event must have one attribute of each list. Unlike
+	// Attributes, they are not validated.
+	AnyOf [][]types.LookupAttribute
 }
 
 // Found is a page of events, newest first.
@@ -52,7 +56,8 @@ var hasError = []byte(`,"errorCode":`)
 // byRarity has the keys of attributes. Few events have a value of the first ones.
 var byRarity = []types.LookupAttributeKey{
 	types.LookupAttributeKeyEventId, types.LookupAttributeKeyResourceName, types.LookupAttributeKeyAccessKeyId, types.LookupAttributeKeyUsername,
-	types.LookupAttributeKeyEventName, types.LookupAttributeKeyResourceType, types.LookupAttributeKeyEventSource, types.LookupAttributeKeyReadOnly,
+	types.LookupAttributeKeyEventName, KeyChangeName, types.LookupAttributeKeyResourceType,
+	types.LookupAttributeKeyEventSource, types.LookupAttributeKeyReadOnly, KeyRoleName,
 }
 
 func (a attribute) rarity() int {
@@ -64,7 +69,8 @@ func (a attribute) rarity() int {
 
 // narrowing is the part of a query that LookupEvents does not have. The zero value adds no condition and no limit.
 type narrowing struct {
-	others        []attribute // besides query.attribute
+	alternatives  anyOf   // to query.attribute
+	others        []anyOf // besides query.attribute
 	failed        bool
 	denied        bool
 	cryptographic bool
@@ -85,7 +91,7 @@ func (n *narrowing) allows(f *facts) bool {
 		return false
 	}
 
-	return (!n.failed || f.failed()) && !slices.ContainsFunc(n.others, func(a attribute) bool { return !a.matches(f) })
+	return (!n.failed || f.failed()) && !slices.ContainsFunc(n.others, func(c anyOf) bool { return !c.matches(f) })
 }
 
 // denied reports whether the caller lacked a permission. EC2 has its own error code for this.
@@ -156,17 +162,20 @@ func (f *Filter) query(now time.Time) (q *query, err error) {
 	if f.Start != nil && f.Start.After(q.start) {
 		q.start = f.Start.Truncate(time.Second)
 	}
-	var all []attribute
+	var all []anyOf
 	for i := range f.Attributes {
 		a, err := readAttribute(f.Attributes[i : i+1])
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, a)
+		all = append(all, anyOf{a})
 	}
-	slices.SortFunc(all, func(a, b attribute) int { return a.rarity() - b.rarity() })
+	for _, alternatives := range f.AnyOf {
+		all = append(all, newAnyOf(alternatives))
+	}
+	slices.SortFunc(all, func(a, b anyOf) int { return a.rarity() - b.rarity() })
 	if len(all) > 0 {
-		q.attribute, q.others = all[0], all[1:]
+		q.attribute, q.alternatives, q.others = all[0][0], all[0][1:], all[1:]
 	}
 
 	q.failed = f.OnlyFailed || f.OnlyDenied || f.IDs.Authorization != ""

@@ -73,14 +73,14 @@ var readsOnly = []byte(`,"readOnly":true`)
 // mayMatch reports whether a record can match, without decoding it.
 func (q *query) mayMatch(record []byte) bool {
 	if q.attribute != onlyChanges {
-		return q.attribute.mayMatch(record)
+		return q.attribute.mayMatch(record) || q.alternatives.mayMatch(record)
 	}
 	return !bytes.Contains(record, readsOnly)
 }
 
 // matches reports whether a record matches.
 func (q *query) matches(f *facts) bool {
-	if matches := q.attribute.matches(f); !matches || q.concerns == nil {
+	if matches := q.attribute.matches(f) || q.alternatives.matches(f); !matches || q.concerns == nil {
 		return matches
 	}
 	names := mentions(f.subject)
@@ -98,7 +98,10 @@ func (q *query) terms() (all []int64) {
 		all = append(all, concerns(name).term(q.scope), targeted(mentioned(name).name).term(q.scope))
 	}
 	if all == nil {
-		return q.attribute.terms(q.scope)
+		all = q.attribute.terms(q.scope)
+	}
+	for _, a := range q.alternatives {
+		all = append(all, a.terms(q.scope)...)
 	}
 	return all
 }

@@ -220,8 +220,11 @@ func (s *Service) find(ctx context.Context, q *query) ([]hit, error) {
 	m := merger{query: q}
 	end := q.newest()
 	search := Search{Terms: q.terms(), Start: q.start, End: end}
-	if q.attribute.deferrable() && !q.byFailedTerm {
-		search.Scope, search.InSummary = q.scope, appendTerm(nil, q.attribute.term(q.scope))
+	for _, a := range append(anyOf{q.attribute}, q.alternatives...) {
+		if a.deferrable() && !q.byFailedTerm {
+			search.Scope = q.scope
+			search.InSummary = append(search.InSummary, appendTerm(nil, a.term(q.scope)))
+		}
 	}
 	if q.attribute.key == types.LookupAttributeKeyEventId {
 		if at, ok := audit.IDTime(q.attribute.value); ok && !at.Before(q.start) && !at.After(end) {

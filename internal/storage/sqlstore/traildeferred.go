@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"keyward/internal/services/cloudtrail"
@@ -35,8 +36,11 @@ const (
 	summaryTime = 15 * time.Second
 )
 
-// summaryContains narrows deferredSegments to those whose summary contains some bytes.
-func (d *Dialect) summaryContains() string { return ` AND ` + d.Find + `(s.ids, ?) > 0` }
+// summaryContains narrows deferredSegments to those whose summary contains one of n byte strings.
+func (d *Dialect) summaryContains(n int) string {
+	conditions := slices.Repeat([]string{d.Find + `(s.ids, ?) > 0`}, n)
+	return ` AND (` + strings.Join(conditions, ` OR `) + `)`
+}
 
 // Deferred implements cloudtrail.Store.
 func (t Trail) Deferred(ctx context.Context) (events int64, err error) {
@@ -148,9 +152,12 @@ func (t Trail) searchSummaries(s *snapshot, q cloudtrail.Search) ([]*cloudtrail.
 		var s cloudtrail.Segment
 		return &s, row.Scan(&s.Seq, asMillis(&s.Last))
 	}
-	query := `SELECT s.seq, s.last_ms` + deferredSegments + ofScope + during + t.dialect.summaryContains()
-	return queryAll(s.ctx, s.transaction, scan, query+latestFirst,
-		q.Scope.Account, q.Scope.Region, millis(q.Start), millis(q.End), q.InSummary)
+	query := `SELECT s.seq, s.last_ms` + deferredSegments + ofScope + during + t.dialect.summaryContains(len(q.InSummary))
+	args := []any{q.Scope.Account, q.Scope.Region, millis(q.Start), millis(q.End)}
+	for _, item := range q.InSummary {
+		args = append(args, item)
+	}
+	return queryAll(s.ctx, s.transaction, scan, query+latestFirst, args...)
 }
 
 // add yields a segment from the index, after the deferred ones that precede it. With nil, it

@@ -111,7 +111,7 @@ func (t Trail) KeyUses(
 		for _, use := range counted {
 			sums.addUse(scope, use)
 		}
-		return s.deferred(addDeferred, ofScope+t.dialect.summaryContains(),
+		return s.deferred(addDeferred, ofScope+t.dialect.summaryContains(1),
 			scope.Account, scope.Region, []byte(keyID))
 	})
 
