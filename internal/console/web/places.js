@@ -21,6 +21,7 @@ export function parseArn(arn) {
 
 /** ARNs and ids inside a text. A full stop or colon after an ARN does not belong to it. */
 const named = new RegExp([
+  '^arn:[\\w-]+:(?:iam|sts)::\\w+:[\\w+=,.@/-]*[\\w+=@-]$', // IAM names can contain commas
   'arn:[\\w-]+:[\\w-]+:[\\w-]*:\\w*:[\\w+=.@:/-]*[\\w+=@/-]',
   `(?<![\\w-])(?:${uuid}|mrk-[0-9a-f]{32}|(?:0x)?[0-9a-f]{64}|A[KS]IA[0-9A-Z]{16}|alias/[\\w/-]+|\\d+(?:\\.\\d+){3}`,
   '(?:cluster|hsm|backup)-[2-7a-z]{11,16}|(?:cks|eni|subnet|sg|vpc|acl)-[0-9a-f]{8,17})(?![\\w-])',

@@ -11,7 +11,7 @@ import { Problem } from '../../problem.js'
 import { regions } from '../../regions.js'
 import * as session from '../../session.js'
 import { html, useEffect, useRef, useState } from '../../vendor/preact.js'
-import { findResources, ownResults } from './results.js'
+import { findResources, isNamed, ownResults } from './results.js'
 import { find } from './search.js'
 
 /** FindButton opens a dialog that leads to anything with an id or name. So do the keys "/" and Ctrl+K. */
@@ -70,10 +70,10 @@ function useResources(text, wanted) {
 /** callIdIn returns the authorization ID or request ID in a pasted error message. @param {string} text */
 const callIdIn = text => (/authorization id: (\w+)/i.exec(text) ?? /request[ _-]?id\W+([\da-f-]{36})/i.exec(text))?.[1]
 
-/** best returns the result with the name that was typed, or the first. @param {string} name @param {import('./results.js').Group[]} groups */
+/** best returns the result with the name that was typed. Otherwise it returns the first, unless the name looks like an ID. @param {string} name @param {import('./results.js').Group[]} groups */
 function best(name, groups) {
   const all = groups.flatMap(group => group.options)
-  return all.find(({ text }) => text.toLowerCase().replace('alias/', '') === name.toLowerCase()) ?? all[0]
+  return all.find(result => isNamed(result, name)) ?? (isId(name) ? undefined : all[0])
 }
 
 /** @param {{ onClose: () => void }} props */
@@ -92,8 +92,8 @@ function FindDialog({ onClose }) {
 
   const wanted = callIdIn(text) ?? idIn(text)
   const arn = parseArn(wanted)
-  const id = arn ? arn.id.replace(/^(user|assumed-role)\/(.*\/)?/, '') : wanted
-  const foreign = arn?.account && arn.account !== session.session?.account
+  const id = arn && !['iam', 'sts'].includes(arn.service) ? arn.id : wanted
+  const foreign = arn?.account && !['aws', session.session?.account].includes(arn.account) // "aws" owns managed policies
   const own = wanted && !arn ? ownResults(wanted) : []
   const resources = useResources(wanted, !!wanted && !arn)
   const groups = [...own, ...resources.groups]
@@ -121,7 +121,7 @@ function FindDialog({ onClose }) {
   const submit = async (/** @type {Event} */ event) => {
     event.preventDefault()
     if (!id || foreign || searching) return
-    const result = isId(wanted) ? undefined : best(wanted, [...own, ...await resources.ask()])
+    const result = arn ? undefined : best(wanted, [...own, ...await resources.ask()])
     if (newest.current !== text) return
     if (result) choose(result)
     else search([arn?.region || address.region])
@@ -133,7 +133,7 @@ function FindDialog({ onClose }) {
     setOutcome(null)
   }
   const others = Object.keys(regions).filter(region => region !== address.region)
-  const first = isId(wanted) ? undefined : best(wanted, groups)?.id
+  const first = best(wanted, groups)?.id
   const none = wanted && resources.complete && !groups.some(({ options }) => options.length)
   const hint = none && !outcome ? 'No matching names. Press Enter to search events as well.'
     : 'You can also enter a page, an action such as “create key”, a request ID or an authorization ID.'
@@ -143,7 +143,7 @@ function FindDialog({ onClose }) {
         <${Combobox} label="ID, ARN, alias or name" value=${text} onInput=${input} onChoose=${choose} ...${{ groups, first, hint }}
           error=${foreign ? `This belongs to account ${arn.account}. You are signed in to ${session.session?.account}.` : ''} />
         ${searching > 0 && html`<p role="status"><${Status} is="busy">${searching > 1 ? `Searching ${searching} Regions` : 'Searching'}<//></p>`}
-        ${outcome?.searched.length && html`
+        ${!!outcome?.searched.length && html`
           <${Notice} is="unknown" title=${`No results in ${outcome.where}`}>Looked in: ${outcome.searched.join(', ')}.<//>`}
         ${outcome?.older.map(({ region, href }) => html`
           <p>Only recent events in ${region} were searched. <a href=${href}>Search older events</a></p>`)}

@@ -3,7 +3,8 @@ import { address, href, hrefIn } from '../../address.js'
 import { operation } from '../../aws/operation.js'
 import { Status } from '../../kit/status.js'
 import { readOnce } from '../../live.js'
-import { find as findPage, navigation } from '../../pages.js'
+import { navigation } from '../../pages.js'
+import { parseArn } from '../../places.js'
 import { regions } from '../../regions.js'
 import * as session from '../../session.js'
 import { html } from '../../vendor/preact.js'
@@ -21,10 +22,14 @@ import { creations, onKeys, places } from './actions.js'
 /** Of each kind, readers see so many results. */
 const few = 6
 
-/** matching returns the candidates that contain all words of a text. @param {string} text @param {Candidate[]} candidates @returns {Result[]} */
+/** isNamed reports whether a text is the whole name of a result. @param {Result} result @param {string} name */
+export const isNamed = ({ text }, name) => text.toLowerCase().replace('alias/', '') === name.toLowerCase()
+
+/** matching returns the candidates that contain all words of a text, those with that name first. @param {string} text @param {Candidate[]} candidates @returns {Result[]} */
 function matching(text, candidates) {
   const wanted = text.toLowerCase().split(/\s+/)
-  return candidates.filter(({ words }) => wanted.every(word => words.toLowerCase().includes(word))).slice(0, few)
+  return candidates.filter(({ words }) => wanted.every(word => words.toLowerCase().includes(word)))
+    .toSorted((a, b) => Number(isNamed(b, text)) - Number(isNamed(a, text))).slice(0, few)
 }
 
 /** ownResults returns the pages, actions and Regions that match a text. They need no call. @param {string} text @returns {Group[]} */
@@ -87,19 +92,26 @@ async function findClusters(text) {
   }))) }
 }
 
-/** findPeople returns the IAM users and roles that match a text. @param {string} text @returns {Promise<Group>} */
-async function findPeople(text) {
-  const [users, roles] = await Promise.all([readOnce(operation('iam', 'ListUsers')), readOnce(operation('iam', 'ListRoles'))])
+/** findEntities returns the IAM users, roles, groups and policies that match a text. @param {string} text @returns {Promise<Group>} */
+async function findEntities(text) {
+  const [users, roles, groups, policies] = await Promise.all([
+    readOnce(operation('iam', 'ListUsers')), readOnce(operation('iam', 'ListRoles')),
+    readOnce(operation('iam', 'ListGroups')), readOnce(operation('iam', 'ListPolicies')),
+  ])
+  const candidate = (/** @type {string} */ detail, /** @type {string} */ arn, /** @type {string} */ name, /** @type {string} */ href) =>
+    ({ id: arn, text: name, detail, href, words: parseArn(arn)?.id ?? name })
+
   const all = [
-    ...(users.output?.Users ?? []).map(({ UserName, Arn }) => ({ name: UserName, Arn, detail: 'User', at: ['users', UserName] })),
-    ...(roles.output?.Roles ?? []).map(({ RoleName, Arn }) => ({ name: RoleName, Arn, detail: 'Role', at: ['roles', RoleName] })),
+    ...(users.output?.Users ?? []).map(({ Arn, UserName: name }) => candidate('User', Arn, name, href('users', name))),
+    ...(roles.output?.Roles ?? []).map(({ Arn, RoleName: name }) => candidate('Role', Arn, name, href('roles', name))),
+    ...(groups.output?.Groups ?? []).map(({ Arn, GroupName: name }) => candidate('User group', Arn, name, href('groups', name))),
+    ...(policies.output?.Policies ?? []).map(({ Arn, PolicyName: name }) => candidate('Policy', Arn, name, href('policies', Arn))),
   ]
-  return { title: 'Users and roles', options: matching(text, all.map(({ name, Arn, detail, at }) =>
-    ({ id: Arn, text: name, detail, href: findPage(at) ? href(...at) : href('events', 'Username', name), words: Arn.split(':').slice(5).join(':') }))) }
+  return { title: 'Users, roles, groups and policies', options: matching(text, all) }
 }
 
-/** findResources returns the keys, key stores, clusters and people of the Region that match a text. What the caller may not list is left out. @param {string} text */
+/** findResources returns the keys, key stores, clusters and IAM entities of the Region that match a text. What the caller may not list is left out. @param {string} text */
 export async function findResources(text) {
-  const found = await Promise.allSettled([findKeys(text), findStores(text), findClusters(text), findPeople(text)])
+  const found = await Promise.allSettled([findKeys(text), findStores(text), findClusters(text), findEntities(text)])
   return found.flatMap(result => (result.status === 'fulfilled' ? result.value : []))
 }

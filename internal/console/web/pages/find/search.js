@@ -50,6 +50,17 @@ const byCallId = member => async (text, read) => {
   if (page.ReachedTime) throw new Unfinished(['events', member, text])
 }
 
+/** byName finds the events of a name, in the same way as the event history. @param {'Username' | 'ResourceName'} attribute @returns {Search} */
+const byName = attribute => async (text, read) => {
+  const page = await read('keyward', 'FindEvents', { ...lookupBy(attribute, text), ResolveNames: true, MaxResults: 1 })
+
+  if (page.Events.length) return ['events', attribute, text]
+  if (page.ReachedTime) throw new Unfinished(['events', attribute, text])
+}
+
+/** nameIn returns the name in the ARN of a user, role or group, without its path. That of a session is its role's. @param {string} arn */
+const nameIn = arn => arn.split('/').at(arn.includes(':assumed-role/') ? 1 : -1) ?? ''
+
 /** Policies can allow the use of a key by one of its aliases only. Then the page has this address. @type {Search} */
 const byAlias = async (text, read) => {
   const alias = text.startsWith('alias/') ? text : `alias/${text}`
@@ -87,7 +98,7 @@ const searches = [
     search: async (text, read) => (await read('cloudhsmv2', 'DescribeBackups')).Backups.some(one => one.BackupId === text) ? ['backups', text] : undefined,
   },
   {
-    name: 'custom key stores', of: /./,
+    name: 'custom key stores', of: /^(?!arn:)./,
     search: async (text, read) => {
       const store = (await read('kms', 'DescribeCustomKeyStores')).CustomKeyStores
         .find(one => [one.CustomKeyStoreId, one.CustomKeyStoreName.toLowerCase()].includes(text.toLowerCase()))
@@ -95,7 +106,25 @@ const searches = [
     },
   },
   { name: 'aliases', of: /^[\w/-]+$/, search: byAlias },
-  { name: 'users in events', of: /^[\w+=,.@-]+$/, search: byAttribute('Username') },
+  { name: 'sessions in events', of: /^arn:.*:assumed-role\//, search: byName('Username') },
+  {
+    name: 'users', of: /^arn:.*:user\//,
+    search: async (arn, read) => ['users', (await read('iam', 'GetUser', { UserName: nameIn(arn) })).User.UserName],
+  },
+  {
+    name: 'roles', of: /^arn:.*:(assumed-)?role\//,
+    search: async (arn, read) => ['roles', (await read('iam', 'GetRole', { RoleName: nameIn(arn) })).Role.RoleName],
+  },
+  {
+    name: 'user groups', of: /^arn:.*:group\//,
+    search: async (arn, read) => ['groups', (await read('iam', 'GetGroup', { GroupName: nameIn(arn) })).Group.GroupName],
+  },
+  {
+    name: 'policies', of: /^arn:.*:policy\//,
+    search: async (arn, read) => ['policies', (await read('iam', 'GetPolicy', { PolicyArn: arn })).Policy.Arn],
+  },
+  { name: 'users in events', of: /^[\w+=,.@/-]+$|^arn:.*:(user\/|role\/|root$)/, search: byName('Username') },
+  { name: 'resources in events', of: /^arn:[^:]+:(iam|sts):/, search: byName('ResourceName') }, // such as deleted ones
 ]
 
 /**
@@ -123,7 +152,7 @@ export async function find(text, region) {
     } catch (error) {
       if (error instanceof Unfinished) result.unfinished = error.parts
       else if (missingAction(/** @type {Error} */ (error))) result.refusals.push(/** @type {Error} */ (error))
-      else if (error instanceof Refusal && /NotFound|Validation|InvalidArn/.test(error.code)) result.searched.push(name)
+      else if (error instanceof Refusal && /NotFound|NoSuchEntity|Validation|InvalidArn|InvalidInput/.test(error.code)) result.searched.push(name)
       else return { ...result, error: /** @type {Error} */ (error) }
     }
   }
