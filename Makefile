@@ -133,8 +133,8 @@ e2e/console/node_modules/.package-lock.json: e2e/console/package-lock.json
 	npm ci --prefix e2e/console --ignore-scripts --no-audit --no-fund
 
 console-vendor: e2e/console/node_modules/.package-lock.json ## bundle the console's libraries, whose versions are in its package-lock.json
-	cd e2e/console && npx esbuild preact=vendor.js codemirror=codemirror.js diff=diff.js fflate=fflate.js --bundle --format=esm --minify --target=es2022 --legal-comments=none --outdir=../../internal/console/web/vendor
-	cd e2e/console/node_modules && tail -n +1 preact/LICENSE htm/LICENSE @codemirror/*/LICENSE @lezer/*/LICENSE @marijn/*/LICENSE crelt/LICENSE style-mod/LICENSE w3c-keyname/LICENSE diff/LICENSE fflate/LICENSE >../../../internal/console/web/vendor/LICENSES
+	cd e2e/console && npx esbuild preact=vendor.js codemirror=codemirror.js diff=diff.js fflate=fflate.js xlsx=xlsx.js --bundle --format=esm --minify --target=es2022 --legal-comments=none --outdir=../../internal/console/web/vendor
+	cd e2e/console/node_modules && tail -n +1 preact/LICENSE htm/LICENSE @codemirror/*/LICENSE @lezer/*/LICENSE @marijn/*/LICENSE crelt/LICENSE style-mod/LICENSE w3c-keyname/LICENSE diff/LICENSE fflate/LICENSE write-excel-file/LICENSE >../../../internal/console/web/vendor/LICENSES
 
 console-check: ## types of the console's scripts and templates
 	node e2e/console/check.js

@@ -96,7 +96,7 @@ describe('events', () => {
     await page.getByLabel('Time range').selectOption('Custom')
     await page.getByLabel('To (UTC)').fill('2020-01-01T00:00')
     await page.getByText('No matching events.').or(page.getByText('InvalidTimeRangeException')).first().waitFor()
-    await page.getByLabel('Time range').selectOption('Last 90 days')
+    await page.getByLabel('Time range').selectOption('Entire history')
     await page.getByRole('heading', { name: 'Event history (2)' }).waitFor()
   })
 
@@ -112,7 +112,7 @@ describe('events', () => {
       [store]: `key-stores/${store}`, ExampleKeyStore: `key-stores/${store}`,
       [cluster]: `clusters/${cluster}`, [hsm.HsmId]: `clusters/${cluster}/hsms`, [hsm.EniIp]: `clusters/${cluster}/hsms`, [subnet]: `network/${subnet}`,
       [`\ufeff"${key.Arn}",\u00a0`]: `keys/${key.KeyId}`, [`  "HsmId": "${hsm.HsmId}",`]: `clusters/${cluster}/hsms`, [`Did ${store} fail?`]: `key-stores/${store}`,
-      [BackupId]: `backups/${BackupId}`, [EventId]: `events/${EventId}`, [accessKey]: `events/AccessKeyId/${accessKey}`, 'arn:aws:iam::111122223333:user/admin': 'events/Username/admin',
+      [BackupId]: `backups/${BackupId}`, [EventId]: `events/${EventId}`, [accessKey]: `events/AccessKeyId/${accessKey}`,
     }
     const search = async (/** @type {string} */ text) => {
       await page.keyboard.press('ControlOrMeta+K')

@@ -71,6 +71,7 @@ test('the inventory is the same file as that of the command, and says if it is i
 
   await open('keys')
   await press('Download inventory')
+  await tick('CSV', 'radio')
   const partial = await save()
   await page.getByText('The downloaded file is incomplete').waitFor()
   await look(page, 'keys-inventory-incomplete')

@@ -61,10 +61,10 @@ export function callsOf(page) {
 export const callIn = (page, service, name, input) => page.evaluate(async ([scripts, operation, region]) =>
   (await import(scripts + 'session.js')).call(operation, region), /** @type {[string, any, string]} */ ([scripts, { service, name, input }, region]))
 
-/** clientOf returns a client that can still sign after midnight. @param {string} accessKeyId @param {string} secret */
-export async function clientOf(accessKeyId, secret) {
+/** clientOf returns a client that can still sign after midnight. @param {string} accessKeyId @param {string} secret @param {string} [sessionToken] */
+export async function clientOf(accessKeyId, secret, sessionToken) {
   const days = [-1, 0, 1].map(n => dayOf(new Date(Date.now() + n * 86_400_000))) // keyward's time, in whole seconds, can be yesterday
-  return new Client({ accessKeyId, days: Object.fromEntries(await Promise.all(days.map(async day => [day, await deriveDayKey(secret, day)]))) }, endpoint)
+  return new Client({ accessKeyId, sessionToken, days: Object.fromEntries(await Promise.all(days.map(async day => [day, await deriveDayKey(secret, day)]))) }, endpoint)
 }
 
 const client = await clientOf(credentials.accessKeyId, credentials.secretAccessKey)

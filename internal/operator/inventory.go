@@ -25,6 +25,7 @@ type ListKeyInventoryInput struct {
 	NotRotated *bool  // omits keys that are known to rotate automatically
 	Shared     *bool  // omits keys that are known to be closed to other accounts; implies WithAccess
 	AsCsv      *bool
+	AsRows     *bool
 	MaxResults *int64 // the number of keys that are examined for a page
 	NextToken  *string
 }
@@ -34,6 +35,7 @@ type ListKeyInventoryInput struct {
 type ListKeyInventoryOutput struct {
 	Keys      []InventoryKey
 	Csv       *string        // replaces Keys if AsCsv is set; the first page has the header
+	Rows      [][]string     // like Csv, but for AsRows; the text is not escaped
 	Gaps      []InventoryGap // other pages may repeat them
 	NextToken *string        // the ARN of the last key that was examined; nil on the last page
 }
@@ -55,7 +57,7 @@ func (s *KeyService) inventoryRow(name string, allAccounts bool) operation.Row {
 		return s.listInventory(ctx, c, in, allAccounts)
 	}
 	return setCurrent(operation.Read(name, handler,
-		"WithAccess", "UnusedDays", "NotRotated", "Shared", "AsCsv", "MaxResults", "NextToken"))
+		"WithAccess", "UnusedDays", "NotRotated", "Shared", "AsCsv", "AsRows", "MaxResults", "NextToken"))
 }
 
 // inventory builds one page.
@@ -92,8 +94,12 @@ func (s *KeyService) listInventory(
 		return nil, err
 	}
 
-	if aws.ToBool(in.AsCsv) {
+	switch {
+	case aws.ToBool(in.AsCsv):
 		v.out.Csv = new(inventoryCSV(v.out.Keys, in.NextToken == nil, v.withAccess))
+		v.out.Keys = nil
+	case aws.ToBool(in.AsRows):
+		v.out.Rows = inventoryRows(v.out.Keys, in.NextToken == nil, v.withAccess)
 		v.out.Keys = nil
 	}
 	return &v.out, nil

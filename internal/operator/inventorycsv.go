@@ -57,12 +57,13 @@ func whoColumn(name string, ability func(InventoryPrincipal) string) csvColumn {
 	return csvColumn{name, UnknownAccess, func(k *InventoryKey) string { return csvList(k.Access.Who(ability)) }}
 }
 
-func inventoryCSV(all []InventoryKey, withHeader, withAccess bool) string {
+// inventoryRows never returns nil, so that a page without keys still has the member Rows.
+func inventoryRows(all []InventoryKey, withHeader, withAccess bool) [][]string {
 	columns := slices.DeleteFunc(slices.Clone(csvColumns), func(c csvColumn) bool {
 		return c.property == UnknownAccess && !withAccess
 	})
 
-	var rows [][]string
+	rows := [][]string{}
 	if withHeader {
 		rows = append(rows, operation.Each(columns, func(c csvColumn) string { return c.name }))
 	}
@@ -71,8 +72,16 @@ func inventoryCSV(all []InventoryKey, withHeader, withAccess bool) string {
 			if slices.Contains(all[n].Unknown, c.property) {
 				return "unknown"
 			}
-			return csvCell(c.text(&all[n]))
+			return c.text(&all[n])
 		}))
+	}
+	return rows
+}
+
+func inventoryCSV(all []InventoryKey, withHeader, withAccess bool) string {
+	rows := inventoryRows(all, withHeader, withAccess)
+	for n, row := range rows {
+		rows[n] = operation.Each(row, csvCell)
 	}
 
 	var text strings.Builder

@@ -13,7 +13,11 @@ import (
 // `make console-vendor` bundles the imports of consoleEntries with the versions of consoleLock, and writes consoleLicenses.
 var consoleEntries = []string{
 	"e2e/console/vendor.js", "e2e/console/codemirror.js", "e2e/console/diff.js", "e2e/console/fflate.js",
+	"e2e/console/xlsx.js",
 }
+
+// nodeOnly are dependencies that a library imports only in Node.js, and that are therefore not bundled.
+var nodeOnly = []string{"archiver-node"}
 
 const (
 	consoleLock     = "e2e/console/package-lock.json"
@@ -96,6 +100,9 @@ func (l lockFile) add(libraries map[string]*component, name string, importer *co
 	if libraries[name] == nil {
 		libraries[name] = &component{ecosystem: "npm", name: name, version: locked.Version, description: "in the web console"}
 		for _, dependency := range slices.Sorted(maps.Keys(locked.Dependencies)) {
+			if slices.Contains(nodeOnly, dependency) {
+				continue
+			}
 			if _, nested := l.Packages["node_modules/"+name+"/node_modules/"+dependency]; nested {
 				return fmt.Errorf("%s has its own version of %s in %s: run npm dedupe", name, dependency, consoleLock)
 			}

@@ -63,7 +63,7 @@ declare global {
         ]
         FindEvents: [
           Pick<Input<'cloudtrail', 'LookupEvents'>, 'LookupAttributes' | 'StartTime' | 'EndTime' | 'MaxResults' | 'NextToken'> &
-            { OnlyRefused?: boolean; OnlyDenied?: boolean; OnlyCryptographic?: boolean; RequestId?: string; AuthorizationId?: string },
+            { OnlyRefused?: boolean; OnlyDenied?: boolean; OnlyCryptographic?: boolean; RequestId?: string; AuthorizationId?: string; ResolveNames?: boolean },
           { Events: Output<'cloudtrail', 'LookupEvents'>['Events']; KeyNames?: KeyName[]; NextToken?: string; ReachedTime?: Date; CompleteSince?: Date },
         ]
         ExplainRefusal: [{ AuthorizationId: string }, { ActionName: string; Resource: string; Reasons: RefusalReason[] }]
@@ -188,8 +188,8 @@ declare global {
       Text?: string; KeyStates?: string[]; CustomKeyStoreId?: string; Origins?: string[]; KeySpecs?: string[]; TagKey?: string; TagValue?: string
       SortBy?: string; MaxResults?: number; NextToken?: string
     }
-    type InventoryRequest = { AsCsv: true; WithAccess?: boolean; MaxResults?: number; NextToken?: string }
-    type InventoryPage = { Csv: string; Gaps?: { Message: string }[]; NextToken?: string }
+    type InventoryRequest = { AsCsv?: boolean; AsRows?: boolean; WithAccess?: boolean; MaxResults?: number; NextToken?: string }
+    type InventoryPage = { Csv?: string; Rows?: string[][]; Gaps?: { Message: string }[]; NextToken?: string }
     type FoundKey = {
       KeyId: string; Arn: string; Description: string; KeyState: KeyMetadata['KeyState']; Aliases?: string[]; Tags?: { TagKey: string; TagValue: string }[]
       KeySpec: KeyMetadata['KeySpec']; KeyUsage: KeyMetadata['KeyUsage']; Origin: KeyMetadata['Origin']

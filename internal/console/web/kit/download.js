@@ -1,4 +1,4 @@
-/** download lets the browser save a file. @param {string} name @param {string | Uint8Array<ArrayBuffer>} contents */
+/** download lets the browser save a file. @param {string} name @param {BlobPart} contents */
 export function download(name, contents) {
   const link = document.createElement('a')
   link.href = URL.createObjectURL(new Blob([contents]))

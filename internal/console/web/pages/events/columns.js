@@ -3,7 +3,7 @@ import { href } from '../../address.js'
 import { Time } from '../../kit/time.js'
 import { placeOf } from '../../places.js'
 import { html } from '../../vendor/preact.js'
-import { recordOf, userOf } from './events.js'
+import { nameOf, recordOf, roleOf } from './events.js'
 import { Outcome } from './outcome.js'
 import { subjectOf } from './subject.js'
 
@@ -23,6 +23,12 @@ function links(event, keyNames) {
   })}</span>` : html`<span class="minor">-</span>`
 }
 
+/** actor shows who made a call, like userOf. The line can break after the role. @param {Event} event */
+function actor(event) {
+  const [role, name] = [roleOf(event), nameOf(event)]
+  return name ? html`<span class="actor">${role && html`<span>${role}/</span>`}<span>${name}</span></span>` : '-'
+}
+
 /** @type {Detail[]} */
 export const details = [
   {
@@ -30,7 +36,7 @@ export const details = [
     cell: event => html`<a href=${href('events', event.EventId)}>${event.EventName}</a> <${Outcome} code=${recordOf(event).errorCode} />`,
   },
   { name: 'Event time', text: event => event.EventTime.toISOString(), cell: event => html`<${Time} at=${event.EventTime} />` },
-  { name: 'User name', text: userOf, cell: event => (userOf(event) ? html`<span class="actor">${userOf(event)}</span>` : '-') },
+  { name: 'User name', text: nameOf, cell: actor },
   { name: 'Event source', text: event => event.EventSource, cell: ({ EventSource }) => html`<span class="source minor" title=${EventSource}>${EventSource}</span>` },
   { name: 'Resource type', text: event => ofResources(event, 'ResourceType'), optional: true },
   { name: 'Resource name', text: event => ofResources(event, 'ResourceName'), cell: links },
@@ -40,6 +46,7 @@ export const details = [
   { name: 'Read-only', text: event => event.ReadOnly, optional: true },
   { name: 'Event ID', text: event => event.EventId, optional: true },
   { name: 'Request ID', text: event => recordOf(event).requestID ?? '', optional: true },
+  { name: 'Role name', text: roleOf, optional: true },
 ]
 
 /** columnsOf returns columns without values, because the server sorts and filters. @param {AWS.KeyName[]} [keyNames] @returns {import('../../kit/table.js').Column<Event>[]} */

@@ -18,8 +18,17 @@ export const lookupBy = (AttributeKey, AttributeValue) => ({ LookupAttributes: [
 /** recordOf returns the record of an event. @param {Event} event @returns {Record<string, any>} */
 export const recordOf = event => JSON.parse(event.CloudTrailEvent)
 
-/** userOf returns the name of the user or service that caused an event. @param {Event} event */
-export const userOf = event => event.Username ?? recordOf(event).userIdentity?.invokedBy ?? recordOf(event).userIdentity?.type ?? ''
+/** nameOf returns the name of the user, session or service that caused an event. @param {Event} event */
+export const nameOf = event => event.Username ?? recordOf(event).userIdentity?.invokedBy ?? recordOf(event).userIdentity?.type ?? ''
+
+/** roleOf returns the name of the role whose session caused an event, or "". @param {Event} event @returns {string} */
+export function roleOf(event) {
+  const issuer = recordOf(event).userIdentity?.sessionContext?.sessionIssuer
+  return issuer?.type === 'Role' ? issuer.userName : ''
+}
+
+/** userOf returns who caused an event. Callers choose their session names, so a session is ROLE/SESSION. @param {Event} event */
+export const userOf = event => [roleOf(event), nameOf(event)].filter(Boolean).join('/')
 
 /** @typedef {{ Events: Event[], KeyNames?: AWS.KeyName[], NextToken?: string, ReachedTime?: Date, CompleteSince?: Date }} Page */
 /**

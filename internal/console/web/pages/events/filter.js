@@ -66,13 +66,16 @@ export function addressOf({ show, values, range, from, to }) {
   return ['events', 'where', String(new URLSearchParams(all.filter(([, value]) => value)))]
 }
 
+/** endOf returns the last second of a field's minute. An address can also specify the second. @param {string} to */
+const endOf = to => fieldTime(/T\d\d:\d\d$/.test(to) ? `${to}:59` : to)
+
 /** inputOf returns the input of FindEvents. @param {Filter} filter @returns {AWS.Input<'keyward', 'FindEvents'>} */
 export function inputOf({ show, values: { RequestId, AuthorizationId, ...values }, from, to }) {
   const { readOnly, only } = kinds[show]
   const all = /** @type {[import('./events.js').Attribute, string][]} */ (Object.entries({ ...values, ...(readOnly && { ReadOnly: readOnly }) }))
   return {
     LookupAttributes: all.map(([AttributeKey, AttributeValue]) => ({ AttributeKey, AttributeValue })),
-    ...only, RequestId, AuthorizationId,
-    ...(from && { StartTime: fieldTime(from) }), ...(to && { EndTime: fieldTime(to) }),
+    ...only, RequestId, AuthorizationId, ResolveNames: true,
+    ...(from && { StartTime: fieldTime(from) }), ...(to && { EndTime: endOf(to) }),
   }
 }

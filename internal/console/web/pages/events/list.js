@@ -1,4 +1,3 @@
-import { CommandFor } from '../../action.js'
 import { href, useAddress } from '../../address.js'
 import { operation } from '../../aws/operation.js'
 import { Button } from '../../kit/button.js'
@@ -12,10 +11,11 @@ import { html, useEffect, useMemo, useRef, useState } from '../../vendor/preact.
 import { columnsOf, details } from './columns.js'
 import { CompareEvents, maxCompared } from './compare.js'
 import { Coverage } from './coverage.js'
-import { csvOf, jsonOf } from './download.js'
-import { useListing } from './events.js'
+import { csvOf, jsonOf, xlsxOf } from './download.js'
+import { roleOf, useListing } from './events.js'
 import { addressOf, attributes, filterOf, inputOf, inRange } from './filter.js'
 import { LookupForm } from './lookup.js'
+import { LookupCommand } from './lookupcommand.js'
 
 /** @typedef {import('./events.js').Event} Event */
 
@@ -33,7 +33,8 @@ export function EventHistory({ attribute, value }) {
   const suggestions = (/** @type {import('./filter.js').Attribute} */ attribute) => {
     const detail = details.find(({ name }) => name === attributes[attribute])
     const aliases = attribute === 'ResourceName' ? keyNames?.map(({ Name }) => Name).filter(name => name.startsWith('alias/')) : []
-    return [...new Set([...aliases ?? [], ...(detail && events?.flatMap(event => detail.text(event).split(', '))) ?? []])].filter(Boolean)
+    const roles = attribute === 'Username' ? events?.map(roleOf) : []
+    return [...new Set([...aliases ?? [], ...roles ?? [], ...(detail && events?.flatMap(event => detail.text(event).split(', '))) ?? []])].filter(Boolean)
   }
   return html`
     <${Problem} error=${error} />
@@ -52,7 +53,7 @@ export function EventHistory({ attribute, value }) {
       <//>`}
     ${events && html`<p><small><${Coverage} since=${since} /></small></p>`}
     ${comparing && html`<${CompareEvents} events=${chosen} onClose=${() => setComparing(false)} />`}
-    <${LookupCommand} input=${input} />`
+    <${LookupCommand} input=${input} events=${events} />`
 }
 
 /** useFilter returns the filter of the address, and a function that changes both without leaving the page. @param {string} [attribute] @param {string} [value] */
@@ -67,18 +68,6 @@ function useFilter(attribute, value) {
   return /** @type {const} */ ([changed.address === address ? changed.filter : first, change])
 }
 
-/** LookupCommand shows the nearest command of the AWS CLI. @param {{ input: AWS.Input<'keyward', 'FindEvents'> }} props */
-function LookupCommand({ input: { LookupAttributes: all = [], StartTime, EndTime, ...others } }) {
-  const usable = all.filter(({ AttributeValue }) => !AttributeValue?.includes('alias/')).slice(0, 1)
-  const exact = !Object.values(others).some(Boolean) && usable.length === all.length
-  return html`
-    <section class="commands">
-      <h2>${exact ? 'Equivalent CLI commands' : 'Closest AWS CLI command'}</h2>
-      ${!exact && html`<p>This command can return more events than this page shows, because the command filters by only one lookup attribute. The command also cannot filter by error, request ID or alias.</p>`}
-      <${CommandFor} operation=${operation('cloudtrail', 'LookupEvents', { ...(usable.length > 0 && { LookupAttributes: usable }), StartTime, EndTime })} />
-    </section>`
-}
-
 /**
  * Download saves all events of the lookup in a file. It reads those that the table does not have yet.
  *
@@ -86,22 +75,32 @@ function LookupCommand({ input: { LookupAttributes: all = [], StartTime, EndTime
  */
 function Download({ rows = [], inFilter, readOlder }) {
   const [reading, setReading] = useState(false)
+  const [error, setError] = useState(/** @type {Error | undefined} */ (undefined))
   const stopped = useRef(false)
   const stop = () => {
     stopped.current = true
     setReading(false)
   }
   useEffect(() => stop, [])
-  const save = async (/** @type {string} */ name, /** @type {(events: Event[]) => string} */ format) => {
+  const save = async (/** @type {string} */ name, /** @type {(events: Event[]) => string | Promise<Blob>} */ format) => {
     let all = /** @type {import('./events.js').Known | undefined} */ ({ events: rows, next: readOlder && 'more' })
     stopped.current = false
+    setError(undefined)
     setReading(true)
     while (all?.next && !stopped.current) all = await readOlder?.()
-    if (all && !stopped.current) download(name, format(all.events.filter(inFilter)))
+    try {
+      if (all && !stopped.current) download(name, await format(all.events.filter(inFilter)))
+    } catch (error) {
+      setError(/** @type {Error} */ (error))
+    }
     setReading(false)
   }
   if (reading) return html`<span role="status">Reading events: ${rows.length} …</span><${Button} onClick=${stop}>Stop<//>`
-  return html`<${Menu} label="Download events" items=${[
-    { text: 'Download as CSV', onSelect: () => save('event_history.csv', csvOf) }, { text: 'Download as JSON', onSelect: () => save('event_history.json', jsonOf) },
-  ]} />`
+  return html`
+    <${Menu} label="Download events" items=${[
+      { text: 'Download as spreadsheet (XLSX)', onSelect: () => save('event_history.xlsx', xlsxOf) },
+      { text: 'Download as CSV', onSelect: () => save('event_history.csv', csvOf) },
+      { text: 'Download as JSON', onSelect: () => save('event_history.json', jsonOf) },
+    ]} />
+    <${Problem} error=${error} />`
 }

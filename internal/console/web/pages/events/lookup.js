@@ -7,6 +7,9 @@ import { attributes, kinds, rangeOf, ranges } from './filter.js'
 /** @typedef {import('./filter.js').Filter} Filter */
 /** @typedef {import('./filter.js').Attribute} Attribute */
 
+/** @type {Partial<Record<Attribute, string>>} */
+const placeholders = { ResourceName: 'Name, ID, ARN or alias', Username: 'User, role or session' }
+
 /** @param {object} texts by value */
 const optionsOf = texts => Object.entries(texts).map(([value, text]) => ({ value, text: text.text ?? text }))
 
@@ -30,14 +33,14 @@ export function LookupForm({ filter, onChange, suggestions }) {
   return html`
     <form class="lookup" role="search" aria-label="Events" onSubmit=${add}>
       <${SelectField} label="Show" value=${show} options=${optionsOf(kinds)} onInput=${(/** @type {string} */ show) => look({ show })} />
-      <${SelectField} label="Time range" value=${range} options=${[{ value: '', text: 'Last 90 days' }, ...optionsOf(ranges)]}
+      <${SelectField} label="Time range" value=${range} options=${[{ value: '', text: 'Entire history' }, ...optionsOf(ranges)]}
         onInput=${(/** @type {string} */ range) => look(rangeOf(range))} />
       ${range === 'custom' && html`
         <${TextField} type="datetime-local" label="From (UTC)" value=${from} onInput=${(/** @type {string} */ from) => look({ from })} max=${to} />
         <${TextField} type="datetime-local" label="To (UTC)" value=${to} onInput=${(/** @type {string} */ to) => look({ to })} min=${from} />`}
       <div class="add">
         <${SelectField} label="Lookup attributes" value=${attribute} options=${optionsOf(attributes)} onInput=${setAttribute} />
-        <${TextField} label=${attributes[attribute]} value=${value} onInput=${setValue} list=${list} placeholder=${attribute === 'ResourceName' ? 'ID, ARN or alias' : ''} />
+        <${TextField} label=${attributes[attribute]} value=${value} onInput=${setValue} list=${list} placeholder=${placeholders[attribute] ?? ''} />
         <datalist id=${list}>${suggestions(attribute).map(value => html`<option value=${value} />`)}</datalist>
         <button>Add filter</button>
       </div>
