@@ -107,6 +107,9 @@ test('a name finds the events of its alias and of its user', async () => {
   await filter('Resource name', 'orders')
   await page.getByRole('heading', { name: 'Closest AWS CLI command' }).waitFor()
   for (const name of ['GetKeyRotationStatus', 'DisableKey', 'CreateUser']) await event(name).waitFor()
+
+  await filter('Resource name', 'user/orders') // as the table shows it
+  await count(1)
 })
 
 test('event names ignore case, except in LookupEvents', async () => {

@@ -69,7 +69,7 @@ func resolve(ctx context.Context, names Names, account string, a types.LookupAtt
 	case a.AttributeKey == eventName:
 		return event(names, value), nil
 	case a.AttributeKey == resourceName:
-		return resource(ctx, names, value)
+		return resource(ctx, names, account, value)
 	case a.AttributeKey == userName && strings.ContainsAny(value, ":/"):
 		return qualifiedCaller(account, value), nil
 	case a.AttributeKey == userName:
@@ -93,13 +93,19 @@ func event(names Names, name string) conditions {
 	return conditions{{is(eventName, name), is(cloudtrail.KeyChangeName, name)}}
 }
 
+// iamResource matches the end of an IAM ARN, which is what the event history shows.
+var iamResource = regexp.MustCompile(`^(user|role|group|policy)/.`)
+
 // resource adds the alias of a name. An application's user often has the same name as its key.
-func resource(ctx context.Context, names Names, name string) (conditions, error) {
+func resource(ctx context.Context, names Names, account, name string) (conditions, error) {
 	if strings.HasPrefix(name, "alias/") || strings.Contains(name, ":") {
 		return nil, nil
 	}
 	alias := "alias/" + name
 	alternatives := []types.LookupAttribute{is(resourceName, name), is(resourceName, alias)}
+	if iamResource.MatchString(name) {
+		alternatives[0] = is(resourceName, arn.IAM(account, name))
+	}
 
 	id, err := names.Key(ctx, alias)
 	if id != "" {

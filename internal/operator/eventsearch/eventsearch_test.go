@@ -55,6 +55,7 @@ func TestResolve(t *testing.T) {
 		"ResourceName=orders":       "ResourceName=orders or ResourceName=key-1",
 		"ResourceName=deleted":      "ResourceName=deleted or ResourceName=alias/deleted",
 		"ResourceName=alias/orders": "exact ResourceName",
+		"ResourceName=user/a":       "ResourceName=arn:aws:iam::111122223333:user/a or ResourceName=alias/user/a",
 
 		"Username=ALICE":            "Username=ALICE or Username=Alice",
 		"Username=Alice":            "Username=Alice",

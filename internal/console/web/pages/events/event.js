@@ -34,7 +34,7 @@ export function EventPage({ id }) {
     <${WhyRefused} record=${record} />
     <${LeftMaterial} record=${record} />
     <dl class="details">
-      ${details.filter(({ name }) => !/^(Event name|Error code|Resource .*)$/.test(name)).map(({ name, text, cell }) => html`
+      ${details.filter(({ name }) => !/^(Event name|Error code|Role name|Resource .*)$/.test(name)).map(({ name, text, cell }) => html`
         <div class=${name.endsWith(' ID') ? 'wide' : ''}><dt>${name}</dt><dd>${name === 'Event ID' ? html`<${Id}>${id}<//>` : cell?.(event) ?? (text(event) || '-')}</dd></div>`)}
     </dl>
     <${Resources} event=${event} keyNames=${output.KeyNames} />

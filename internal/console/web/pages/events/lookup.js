@@ -8,7 +8,7 @@ import { attributes, kinds, rangeOf, ranges } from './filter.js'
 /** @typedef {import('./filter.js').Attribute} Attribute */
 
 /** @type {Partial<Record<Attribute, string>>} */
-const placeholders = { ResourceName: 'Name, ID, ARN or alias', Username: 'User, role or session' }
+const placeholders = { ResourceName: 'Name, ID or ARN', Username: 'User or role' }
 
 /** @param {object} texts by value */
 const optionsOf = texts => Object.entries(texts).map(([value, text]) => ({ value, text: text.text ?? text }))
