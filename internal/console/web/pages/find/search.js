@@ -150,7 +150,7 @@ export async function find(text, region) {
       if (parts) return { parts, ...result }
       result.searched.push(name)
     } catch (error) {
-      if (error instanceof Unfinished) result.unfinished = error.parts
+      if (error instanceof Unfinished) result.unfinished ??= error.parts
       else if (missingAction(/** @type {Error} */ (error))) result.refusals.push(/** @type {Error} */ (error))
       else if (error instanceof Refusal && /NotFound|NoSuchEntity|Validation|InvalidArn|InvalidInput/.test(error.code)) result.searched.push(name)
       else return { ...result, error: /** @type {Error} */ (error) }
