@@ -13,6 +13,7 @@ func TestRestoreOverLiveInstallation(t *testing.T) {
 		sed -i 's/--keep 14/--keep 1/' /etc/default/keyward-backup
 		new_key saved; new_key rotated
 		systemctl start keyward-backup
+		sleep 1 # A backup's date is rounded. In doubt, the undo counts a key of that second as deleted.
 
 		new_key standard; new_hsm_key hsm; rotate rotated`)
 
