@@ -109,6 +109,8 @@ func TestOperatorsCalls(t *testing.T) {
 		{"ListSeals", &api.ListSealsInput{}, "AccessDeniedException"},
 		{"DescribeInstallation", &api.DescribeInstallationInput{}, "AccessDeniedException"},
 		{"GetActivity", &api.GetActivityInput{}, ""},
+		{"DiagnoseScope", &api.DiagnoseScopeInput{}, ""},
+		{"FindLastCopies", &api.FindLastCopiesInput{BackupIds: []string{"backup-abcdefghijk"}}, ""},
 		{"GetOverload", &api.GetOverloadInput{}, ""},
 		{"FindEvents", &api.FindEventsInput{}, ""},
 		{"ExplainRefusal", &api.ExplainRefusalInput{AuthorizationId: aws.String("none")}, "ResourceNotFoundException"},

@@ -29,7 +29,10 @@ func TestMain(m *testing.M) { postgrestest.Main(m, keywardtest.Cleanup) }
 const browser = "chromium-headless-shell"
 
 // withoutKeyStore has the files of tests that do not use the example key store. Its HSMs start within seconds, and need processor time.
-var withoutKeyStore = []string{"access", "application", "clusters", "commands", "company", "dialogs", "guardrails", "harm", "keymaterial", "oncall", "overview", "reports", "retention", "review", "scopes", "search", "signin"}
+var withoutKeyStore = []string{
+	"access", "application", "clusters", "commands", "company", "dialogs", "facts", "guardrails", "harm", "keymaterial",
+	"oncall", "overview", "reports", "retention", "review", "scopes", "search", "signin",
+}
 
 // TestConsole runs each file of tests with an installation of its own.
 func TestConsole(t *testing.T) {

@@ -1,6 +1,11 @@
 package diagnosis
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+
+	"keyward/internal/base/arn"
+)
 
 // CheckScopes is the name of the check that lists the accounts and Regions in use.
 const CheckScopes = "accounts"
@@ -39,6 +44,11 @@ func (s ScopeSummary) Judge(examined Report) string {
 	default:
 		return LabelUnchecked
 	}
+}
+
+// BelongsTo reports whether an expiration counts towards the status of an account and Region.
+func (e Ending) BelongsTo(scope arn.Scope) bool {
+	return e.Account == scope.Account && cmp.Or(e.Region, scope.Region) == scope.Region
 }
 
 // Survey is the result of `keyward doctor --all`. Its Report has what belongs to no account and Region,

@@ -42,7 +42,7 @@ const examinationActions = `[
 	"ec2:DescribeSubnets", "iam:GetAccountAuthorizationDetails", "iam:ListOpenIDConnectProviders",
 	"keyward:ExplainPermission", "keyward:FindLostKeys", "keyward:GetClock", "keyward:GetHsmAuditLog",
 	"keyward:GetKeyStoreSessions", "keyward:GetLastConnectionError", "keyward:GetProxyHealth",
-	"keyward:ListEndings", "keyward:ListHsmUsers",
+	"keyward:DiagnoseKeyStore", "keyward:ListEndings", "keyward:ListHsmUsers",
 	"kms:DescribeCustomKeyStores", "kms:DescribeKey", "kms:GenerateRandom", "kms:GetKeyLastUsage",
 	"kms:ListAliases", "kms:ListKeys"]`
 

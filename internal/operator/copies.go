@@ -95,3 +95,35 @@ func renderCopy(c cloudhsm.ClusterCopies, one cloudhsm.Copy, withKeys bool) Clus
 	}
 	return out
 }
+
+// FindLastCopiesInput names backups in the caller's account and Region.
+type FindLastCopiesInput struct {
+	BackupIds []string
+}
+
+// FindLastCopiesOutput has the account's KMS keys that would lose their key material with those backups.
+type FindLastCopiesOutput struct {
+	Keys []EndangeredKey
+}
+
+// EndangeredKey is a KMS key whose key material exists only in certain backups.
+type EndangeredKey struct {
+	KeyId, Region string
+	Alias         string // only in the caller's Region, where its permissions were checked
+}
+
+func (s *HSMService) findLastCopies(
+	ctx context.Context, c *operation.Call, in *FindLastCopiesInput,
+) (*FindLastCopiesOutput, error) {
+	keys, err := s.Clusters.LastCopies(ctx, c.Scope, in.BackupIds)
+
+	out := &FindLastCopiesOutput{Keys: []EndangeredKey{}}
+	for _, k := range keys {
+		key := EndangeredKey{KeyId: k.ID, Region: k.Scope.Region}
+		if k.Scope == c.Scope {
+			key.Alias = k.Alias
+		}
+		out.Keys = append(out.Keys, key)
+	}
+	return out, err
+}

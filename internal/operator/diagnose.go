@@ -12,19 +12,25 @@ import (
 	"github.com/aws/smithy-go"
 
 	"keyward/internal/api/operation"
+	"keyward/internal/api/operatorclient"
 	"keyward/internal/base/fault"
 	"keyward/internal/diagnosis"
 	"keyward/internal/diagnosis/gather"
 )
 
-// diagnoseKeyStore examines key stores like `keyward doctor`. Each read needs the caller's permission.
-func (s *DoctorService) diagnoseKeyStore(ctx context.Context, c *operation.Call, in *DiagnoseKeyStoreInput) (*diagnosis.Report, error) {
+// configWithin is for clients that read with the caller's permissions.
+func (s *DoctorService) configWithin(c *operation.Call) aws.Config {
+	return aws.Config{
+		Region: c.Scope.Region, HTTPClient: s.Within(c),
+		BaseEndpoint: aws.String("http://localhost"),                              // never dialled
+		Credentials:  credentials.NewStaticCredentialsProvider("within", "-", ""), // the clients need any
+	}
+}
+
+// diagnose examines key stores like `keyward doctor`. Each read needs the caller's permission.
+func (s *DoctorService) diagnose(ctx context.Context, c *operation.Call, store string) (*diagnosis.Report, error) {
 	config := gather.Config{
-		AWS: aws.Config{
-			Region: c.Scope.Region, HTTPClient: s.Within(c),
-			BaseEndpoint: aws.String("http://localhost"),                              // never dialled
-			Credentials:  credentials.NewStaticCredentialsProvider("within", "-", ""), // the clients need any
-		},
+		AWS: s.configWithin(c),
 		InStores: func(ctx context.Context) ([]kmstypes.KeyMetadata, int, error) {
 			return s.Keys.Catalog.InStores(ctx, c)
 		},
@@ -33,10 +39,58 @@ func (s *DoctorService) diagnoseKeyStore(ctx context.Context, c *operation.Call,
 	if files := s.Files; files.Environment != nil && s.inFirstAccount(c) {
 		config.Environment, config.Tool, config.AdminPassword = files.Environment(c.Scope.Region), files.Tool, files.AdminPassword
 	}
-	facts, err := gather.Facts(ctx, config, gather.Subject{Store: aws.ToString(in.CustomKeyStoreId)})
+	facts, err := gather.Facts(ctx, config, gather.Subject{Store: store})
 	if refused, ok := errors.AsType[smithy.APIError](err); ok {
 		return nil, fault.New(refused.ErrorCode(), "%s", refused.ErrorMessage())
 	}
+	if err != nil {
+		return nil, err
+	}
+	return new(diagnosis.Diagnose(facts)), nil
+}
+
+// DiagnoseScopeInput is empty: the operation covers the caller's account and Region.
+type DiagnoseScopeInput struct{}
+
+// DiagnoseScopeOutput is the verdict of `keyward doctor --all` on one account and Region.
+type DiagnoseScopeOutput struct {
+	Status   string   // as in diagnosis.Report
+	Problems []string // the reasons for Status
+}
+
+func (s *DoctorService) diagnoseScope(
+	ctx context.Context, c *operation.Call, _ *DiagnoseScopeInput,
+) (*DiagnoseScopeOutput, error) {
+	report, err := s.diagnose(ctx, c, "")
+	if err != nil {
+		return nil, err
+	}
+
+	var listed ListEndingsOutput
+	err = operatorclient.New(s.configWithin(c)).Call(ctx, "ListEndings", &ListEndingsInput{}, &listed)
+	if err != nil {
+		listed.Problem = new(err.Error())
+	}
+
+	var own []diagnosis.Ending
+	for _, e := range listed.Endings {
+		if ending := diagnosis.Ending(e); ending.BelongsTo(c.Scope) {
+			own = append(own, ending)
+		}
+	}
+	report.Installation = report.EndingChecks(own, false)
+	if listed.Problem != nil {
+		check := diagnosis.Check{Name: diagnosis.CheckEnding, State: diagnosis.StateUnknown, Text: *listed.Problem}
+		report.Installation = append(report.Installation, check)
+	}
+
+	status := report.OverallStatus()
+	return &DiagnoseScopeOutput{Status: status, Problems: report.Reasons(status)}, nil
+}
+
+// diagnoseKeyStore adds the installation's warnings to a diagnosis.
+func (s *DoctorService) diagnoseKeyStore(ctx context.Context, c *operation.Call, in *DiagnoseKeyStoreInput) (*diagnosis.Report, error) {
+	report, err := s.diagnose(ctx, c, aws.ToString(in.CustomKeyStoreId))
 	if err != nil {
 		return nil, err
 	}
@@ -45,7 +99,6 @@ func (s *DoctorService) diagnoseKeyStore(ctx context.Context, c *operation.Call,
 		return nil, err
 	}
 
-	report := diagnosis.Diagnose(facts)
 	for _, check := range checks {
 		if check.Ending != nil {
 			report.ReportedEndings = append(report.ReportedEndings, check.Ending.Ref())
@@ -54,7 +107,7 @@ func (s *DoctorService) diagnoseKeyStore(ctx context.Context, c *operation.Call,
 
 	warnings, err := s.warnings(ctx, c, checkWarnings(checks))
 	report.Warnings = slices.Concat(report.Warnings, checkWarnings(report.Clusters), warnings)
-	return &report, err
+	return report, err
 }
 
 // visitor reads facts from HSMs. It implements gather.HSMs.

@@ -143,7 +143,7 @@ func (c *Command) diagnoseScope(
 	}
 
 	c.addExpirations(ctx, account, &found, func(e diagnosis.Ending) bool {
-		return hasScope(e) && e.Account == found.Account && cmp.Or(e.Region, account.Region) == account.Region
+		return hasScope(e) && e.BelongsTo(arn.Scope{Account: found.Account, Region: account.Region})
 	})
 	return found, nil
 }

@@ -21,6 +21,7 @@ const kinds = {
   'keyward ExplainRefusal': '',
   'keyward FindEvents': 'keys keyStores clusters network identity settings grants',
   'keyward FindKeys': 'keys keyStores',
+  'keyward FindLastCopies': 'clusters',
   'keyward FindLostKeys': 'keys clusters',
   'keyward GetActivity': 'settings', // uses are no changes, and the answer says how old it is
   'keyward GetCallerPermissions': 'keys grants identity',

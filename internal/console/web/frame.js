@@ -1,11 +1,10 @@
 import { address, href, hrefIn, useAddress } from './address.js'
-import { operation } from './aws/operation.js'
 import * as changes from './changes.js'
+import { useDenied } from './denied.js'
 import { Icon } from './kit/icon.js'
 import { Menu } from './kit/menu.js'
 import { Notice } from './kit/notice.js'
 import { timeText } from './kit/time.js'
-import { useRead } from './live.js'
 import { forget, Notices } from './notices.js'
 import { FindButton } from './pages/find/find.js'
 import { find, navigation } from './pages.js'
@@ -70,14 +69,13 @@ const wide = matchMedia('(min-width: 60rem)')
 
 /** useNavigation returns keyward's version and the pages that the reader may use; all of them if keyward does not say. @param {string} current */
 function useNavigation(current) {
-  const Actions = [...new Set(navigation.flatMap(({ items }) => items.flatMap(({ needs }) => needs ?? [])))]
-  const { output, error } = useRead(operation('keyward', 'GetCallerPermissions', { Actions }), session.session?.region)
-  if (!output && !error) return {}
+  const { denied, version } = useDenied()
+  if (!denied) return {}
 
   const parts = navigation
-    .map(({ title, items }) => ({ title, items: items.filter(({ at, needs = '' }) => at === current || !output?.Denied.includes(needs)) }))
+    .map(({ title, items }) => ({ title, items: items.filter(({ at, needs = '' }) => at === current || !denied.includes(needs)) }))
     .filter(({ items }) => items.length > 0)
-  return { parts, version: output?.Version }
+  return { parts, version }
 }
 
 /** Navigation is folded in narrow windows. @param {{ current: string }} props the first part of the address */

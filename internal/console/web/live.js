@@ -2,10 +2,12 @@
 import { address } from './address.js'
 import { isAffected, isOfOneKey, onlyRare } from './affected.js'
 import { Refusal } from './aws/client.js'
+import { operation } from './aws/operation.js'
 import { callAll } from './aws/pages.js'
 import { equal } from './aws/values.js'
 import * as changes from './changes.js'
 import { tick, useAwaited, useOpening } from './kit/facts.js'
+import { missingAction } from './problem.js'
 import * as session from './session.js'
 import { useEffect, useReducer } from './vendor/preact.js'
 
@@ -25,7 +27,7 @@ const longRest = 4
 
 /** The shortest time limit within a diagnosis (internal/diagnosis/gather). A slower diagnosis may lack facts, or report a delay as a fault. */
 const slowDiagnosis = 5000
-/** The first pause before such a diagnosis is repeated. It doubles up to the second value, so that open pages do not prolong an overload. */
+/** The first pause before such a diagnosis, or a read that failed temporarily, is repeated. It doubles up to the second value, so that open pages do not prolong an overload. */
 const retryRest = 5000
 const maxRetryRest = 60_000
 
@@ -56,6 +58,8 @@ class Read {
   #ticks = { begun: 0, finished: 0, succeeded: 0 }
   /** The opening of the latest dialog that has asked for the answer. */
   #wanted = 0
+  /** The latest denial. allowed is set if the permission check has nevertheless allowed its action. @type {{ error: Error, allowed: boolean } | undefined} */
+  #denial
 
   /** @param {AWS.AnyOperation} operation @param {string} region */
   constructor(operation, region) {
@@ -81,19 +85,25 @@ class Read {
       if (!this.answer.output) this.#show({ first: structuredClone(first) }) // the other pages are added to it
     }
     try {
+      if (this.#denial) await this.#requireNewPermission(this.#denial)
       this.#show({ output: await (isEndless(this.operation) ? call(this.operation) : callAll(call, this.operation, begin)) })
       ticks.succeeded = ticks.begun
-    } catch (error) {
-      this.#show({ output: this.answer.output, error: /** @type {Error} */ (error) })
+      this.#denial = undefined
+    } catch (thrown) {
+      const error = /** @type {Error} */ (thrown)
+      if (missingAction(error)) this.#denial = { error, allowed: !!this.#denial?.allowed }
+      else if (!isTemporary(error)) this.#denial = undefined
+      else if (this.#denial) this.#denial.allowed = false // the call may not have been decided
+      this.#show({ output: this.answer.output, error })
     }
     if (awaited()) this.draw() // even if the answer is the same
     ticks.finished = ticks.begun
 
     const took = Date.now() - began
-    // The end of an overload is no change, so no message would replace a diagnosis that timed out or was throttled.
+    // The end of an overload is no change, so no message would replace its errors, or a diagnosis that it has delayed.
     const { output, error } = this.answer
-    const incomplete = this.operation.name === 'DiagnoseKeyStore' &&
-      (took >= slowDiagnosis || isTemporary(error) || output?.Overloaded || wasThrottled(output))
+    const incomplete = isTemporary(error) ||
+      (this.operation.name === 'DiagnoseKeyStore' && (took >= slowDiagnosis || output?.Overloaded || wasThrottled(output)))
     if (incomplete) {
       this.#retry = setTimeout(() => expire(this), this.#retryRest)
       this.#retryRest = Math.min(2 * this.#retryRest, maxRetryRest)
@@ -103,6 +113,29 @@ class Read {
     // Reading thousands of keys is work for keyward and for the browser, so on a busy installation they rest in between.
     if (long && !awaited()) this.#rest = setTimeout(() => this.#end(), Math.min(longRest * took, maxRest))
     else this.#end()
+  }
+
+  /**
+   * #requireNewPermission throws a denial again, unless the reader has gained the permission. Each denied call is recorded, so an open page
+   * would fill the account's audit log with them.
+   *
+   * @param {{ error: Error, allowed: boolean }} denial
+   */
+  async #requireNewPermission(denial) {
+    const action = missingAction(denial.error)
+    const { KeyId } = /** @type {{ KeyId?: string }} */ (this.operation.input)
+    const subject = KeyId && action.startsWith('kms:') ? { KeyId } : { Actions: [action] }
+    const { Allowed } = await session.call(operation('keyward', 'GetCallerPermissions', subject), this.region)
+
+    const before = denial.allowed
+    denial.allowed = Allowed.includes(action)
+    if (before || !denial.allowed) throw denial.error
+  }
+
+  /** retry is run for a reader who asks again, so it also repeats a denied call. */
+  retry() {
+    this.#denial = undefined
+    this.run()
   }
 
   #end() {
@@ -117,7 +150,7 @@ class Read {
     this.#wanted = Math.max(this.#wanted, opening)
     if (this.#ticks.begun > opening) return
 
-    this.run()
+    this.retry()
     if (this.#rest) this.#end()
   }
 
@@ -150,7 +183,7 @@ function find(operation, region) {
   const key = JSON.stringify([region, operation])
   const read = reads.get(key) ?? new Read(operation, region)
   reads.set(key, read)
-  if (!read.watchers.size && read.left && Date.now() - read.left > staleTime) read.run()
+  if (!read.watchers.size && read.left && Date.now() - read.left > staleTime) read.retry()
   return read
 }
 

@@ -18,7 +18,7 @@ export const pages = [
   { at: 'keys/:id/import/:material?', page: later(async () => (await import('./pages/keys/import.js')).ImportKeyMaterial) },
   { at: 'keys/:id/:tab?', page: later(async () => (await import('./pages/keys/key.js')).Key) },
   { at: 'key-stores', page: later(async () => (await import('./pages/keystores/list.js')).KeyStores) },
-  { at: 'key-stores/create/:tab?', page: later(async () => (await import('./pages/keystores/create.js')).CreateKeyStore) },
+  { at: 'key-stores/create/:tab?/:cluster?', page: later(async () => (await import('./pages/keystores/create.js')).CreateKeyStore) },
   { at: 'key-stores/:id/:tab?', page: KeyStore },
   { at: 'clusters', page: later(async () => (await import('./pages/clusters/list.js')).Clusters) },
   { at: 'clusters/create/:backup?', page: later(async () => (await import('./pages/clusters/create.js')).CreateCluster) },

@@ -117,6 +117,20 @@ function whyEnded(error) {
   return error instanceof Refusal && invalid.test(code) ? `${code}: ${error.message}` : ''
 }
 
+/** clientIn returns a client that can only examine another account, as the doctor does. @param {string} AccountId @param {string} region */
+export async function clientIn(AccountId, region) {
+  const opened = await call({ service: 'keyward', name: 'OpenAccountSession', input: { AccountId } }, region)
+
+  const days = /** @type {Record<string, CryptoKey>} */ ({})
+  for (const offset of [-minute, minute]) { // midnight may pass
+    const day = dayOf(new Date(Number(machineTime()) + offset))
+    days[day] = await deriveDayKey(opened.SecretAccessKey, day)
+  }
+  return new Client({ accessKeyId: opened.AccessKeyId, sessionToken: opened.SessionToken, days }, location.origin)
+}
+
+const minute = 60_000
+
 /**
  * call performs an operation as the signed-in user. It signs out if the access key is not valid any more.
  *

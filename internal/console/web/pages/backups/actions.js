@@ -8,6 +8,7 @@ import { notify } from '../../notices.js'
 import { regions } from '../../regions.js'
 import { html, useState } from '../../vendor/preact.js'
 import { HsmTagFields } from '../clusters/tags.js'
+import { LastCopies } from './lastcopies.js'
 
 /** @typedef {{ backups: AWS.Backup[], onClose: () => void }} FormProps */
 
@@ -41,17 +42,18 @@ const refusals = { READY: 'The backup must be in the Ready state. If it is pendi
 /** @param {AWS.Backup[]} backups */
 const named = backups => (backups.length === 1 ? backups[0].BackupId : `${backups.length} backups`)
 
-/** @param {FormProps & { title: string, submit: string, name: 'DeleteBackup' | 'RestoreBackup' | 'ModifyBackupAttributes', input?: object, children: any }} props */
-const Confirm = ({ backups, onClose, title, submit, name, input, children }) => html`
+/** @param {FormProps & { title: string, submit: string, name: 'DeleteBackup' | 'RestoreBackup' | 'ModifyBackupAttributes', input?: object, endangers?: boolean, children: any }} props */
+const Confirm = ({ backups, onClose, title, submit, name, input, endangers, children }) => html`
   <${ActionDialog} title=${title} submit=${submit} onCancel=${onClose} onDone=${onClose}
     operations=${backups.map(({ BackupId }) => operation('cloudhsmv2', name, { BackupId, ...input }))}>
     <p>${children}</p>
+    ${endangers && html`<${LastCopies} backups=${backups} />`}
   <//>`
 
 /** @param {FormProps} props */
 function Delete(props) {
   return html`
-    <${Confirm} ...${props} title=${`Delete ${named(props.backups)}?`} submit="Delete" name="DeleteBackup">
+    <${Confirm} ...${props} title=${`Delete ${named(props.backups)}?`} submit="Delete" name="DeleteBackup" endangers>
       You can restore a deleted backup for seven days. After that, any users and keys that exist only in that backup are lost.
     <//>`
 }
@@ -75,7 +77,7 @@ function NeverExpire(props) {
 /** @param {FormProps} props */
 function Expire(props) {
   return html`
-    <${Confirm} ...${props} title=${`Use the cluster retention policy for ${named(props.backups)}?`} submit="Use policy" name="ModifyBackupAttributes" input=${{ NeverExpires: false }}>
+    <${Confirm} ...${props} title=${`Use the cluster retention policy for ${named(props.backups)}?`} submit="Use policy" name="ModifyBackupAttributes" input=${{ NeverExpires: false }} endangers>
       The backup expires after the cluster's retention period, unless it is the cluster's latest backup.
     <//>`
 }

@@ -1,4 +1,12 @@
+import { operation } from '../../aws/operation.js'
 import { timeText } from '../../kit/time.js'
+import { useRead } from '../../live.js'
+
+/** useBackups returns the backups of the Region. CloudHSM also lists deleted ones for a while. */
+export function useBackups() {
+  const { output, error } = useRead(operation('cloudhsmv2', 'DescribeBackups'))
+  return { backups: output?.Backups.filter(backup => backup.BackupState !== 'DELETED'), error }
+}
 
 /** backupText describes a backup in a list of choices. @param {AWS.Backup} backup */
 export const backupText = ({ BackupId, CreateTimestamp, ClusterId, SourceCluster }) =>

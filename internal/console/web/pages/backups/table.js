@@ -1,25 +1,22 @@
 import { href } from '../../address.js'
-import { operation } from '../../aws/operation.js'
 import { Id } from '../../kit/copy.js'
 import { Table } from '../../kit/table.js'
 import { Time } from '../../kit/time.js'
-import { useRead } from '../../live.js'
 import { Problem } from '../../problem.js'
 import { html, useState } from '../../vendor/preact.js'
 import { useClusters } from '../clusters/clusters.js'
 import { State } from '../clusters/state.js'
 import { BackupActions } from './actions.js'
-import { expirationOf } from './backups.js'
+import { expirationOf, useBackups } from './backups.js'
 
 const newestFirst = { column: 'Creation time', down: true }
 const about = 'CloudHSM backs up each active cluster every day, and before an HSM is added or deleted. A backup contains the users and keys of the HSMs.'
 
 /** BackupTable lists the backups of the Region or of one cluster, or only the one with an id. @param {{ cluster?: string, id?: string }} props */
 export function BackupTable({ cluster, id }) {
-  const { output, error } = useRead(operation('cloudhsmv2', 'DescribeBackups'))
+  const { backups, error } = useBackups()
   const { clusters = [] } = useClusters()
   const [selected, setSelected] = useState(new Set(id ? [id] : []))
-  const backups = output?.Backups.filter(backup => backup.BackupState !== 'DELETED')
   const rows = backups?.filter(backup => (!cluster || backup.ClusterId === cluster) && (!id || backup.BackupId === id))
   const chosen = rows?.filter(row => selected.has(row.BackupId)) ?? []
 

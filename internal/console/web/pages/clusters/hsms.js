@@ -7,10 +7,8 @@ import { SelectField } from '../../kit/fields.js'
 import { Table } from '../../kit/table.js'
 import { useRead } from '../../live.js'
 import { html, useState } from '../../vendor/preact.js'
-import { LastUse, keysText } from '../keys/dialogs.js'
-import { KeyNames } from '../keys/keynames.js'
-import { useKeysOf } from '../keystores/keysof.js'
-import { isActivated, useStoresOf } from './clusters.js'
+import { LostKeys } from '../keystores/lostkeys.js'
+import { isActivated, StoresUnchecked, useCluster, useStoresOf } from './clusters.js'
 import { MachineState } from './machine.js'
 import { State } from './state.js'
 
@@ -88,29 +86,22 @@ export function CreateHsm({ cluster, onClose }) {
 }
 
 /** @param {{ cluster: AWS.Cluster, hsm: Hsm, onClose: () => void }} props */
-function DeleteHsm({ cluster, hsm, onClose }) {
+function DeleteHsm({ cluster: shown, hsm, onClose }) {
+  const cluster = useCluster(shown.ClusterId).cluster ?? shown
   const stores = useStoresOf(cluster.ClusterId) ?? []
   const left = zonesOf(cluster.Hsms.filter(one => one.HsmId !== hsm.HsmId)).size
   const remove = operation('cloudhsmv2', 'DeleteHsm', { ClusterId: cluster.ClusterId, HsmId: hsm.HsmId })
   return html`
     <${ActionDialog} title=${`Delete ${hsm.HsmId}?`} submit="Delete" operations=${[remove]} onCancel=${onClose} onDone=${onClose}>
+      <${StoresUnchecked} />
       ${left > 0 && html`
         <p>The other HSMs have the same users and keys.
           ${left === 1 && stores.length > 0 && ' KMS cannot create keys until there are active HSMs in two Availability Zones again.'}</p>`}
       ${left === 0 && html`
         <p>This is the last working HSM.
           ${isActivated(cluster) ? ' Its users and keys are saved in a backup, and restored when you create a new HSM.' : ' The next HSM will generate a new certificate signing request.'}</p>`}
-      ${left === 0 && stores.map(store => html`<${LostKeys} store=${store} />`)}
+      ${left === 0 && stores.map(store => html`
+        <p>The key store <strong>${store.CustomKeyStoreName}</strong> will stop working.</p>
+        <${LostKeys} id=${store.CustomKeyStoreId} until="you create another HSM" />`)}
     <//>`
-}
-
-/** LostKeys names the keys that cannot be used without the cluster. @param {{ store: AWS.KeyStore }} props */
-function LostKeys({ store }) {
-  const { ids } = useKeysOf(store.CustomKeyStoreId)
-  return html`
-    <p>
-      The key store <strong>${store.CustomKeyStoreName}</strong> will stop working.
-      ${!ids ? ' Loading its KMS keys …' : ids.length ? html` ${keysText(ids)} cannot be used until you create another HSM. <${LastUse} ids=${ids} />` : ' It has no KMS keys.'}
-    </p>
-    ${ids && html`<${KeyNames} ids=${ids} />`}`
 }

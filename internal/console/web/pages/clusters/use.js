@@ -25,7 +25,7 @@ export function useRelatedStores(cluster) {
 export function UseCluster({ cluster }) {
   const related = useRelatedStores(cluster)
   const [open, setOpen] = useState(/** @type {AWS.KeyStore | null} */ (null))
-  if (!related.length) return html`<a class="button primary" href=${href('key-stores', 'create')}>Create key store</a>`
+  if (!related.length) return html`<a class="button primary" href=${href('key-stores', 'create', 'cloudhsm', cluster.ClusterId)}>Create key store</a>`
   return html`
     ${related.map(store => html`
       <p>

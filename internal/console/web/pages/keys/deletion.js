@@ -15,9 +15,12 @@ export function ScheduleDeletion({ ids, onClose }) {
   const [days, setDays] = useState('30')
   const [confirmed, setConfirmed] = useState(false)
   const operations = ids.map(id => operation('kms', 'ScheduleKeyDeletion', { KeyId: id, PendingWindowInDays: Number(days) }))
-  const done = (/** @type {any[]} */ [{ DeletionDate }]) => {
+  const done = (/** @type {any[]} */ outputs) => {
+    const date = outputs.find(output => output.DeletionDate)?.DeletionDate
+    const primaries = date && outputs.some(output => !output.DeletionDate) && ' Primary keys are deleted later, after all their replica keys.'
     onClose()
-    notify(`${keysText(ids)} will be deleted.`, html`${DeletionDate ? html`<${Time} at=${DeletionDate} />` : 'After all replica keys are deleted'}. Until then, you can cancel the deletion.`)
+    notify(`${keysText(ids)} will be deleted.`,
+      html`${date ? html`<${Time} at=${date} />` : 'After all replica keys are deleted'}. Until then, you can cancel the deletion.${primaries}`)
   }
   return html`
     <${ActionDialog} title="Schedule key deletion" submit="Schedule deletion" operations=${operations} changed=${confirmed || days !== '30'} onCancel=${onClose} onDone=${done}

@@ -4,9 +4,9 @@ import { operation } from '../../aws/operation.js'
 import { now } from '../../changes.js'
 import { Grace } from '../../grace.js'
 import { fromNow } from '../../kit/time.js'
+import { useReads } from '../../live.js'
 import { notify } from '../../notices.js'
 import { html } from '../../vendor/preact.js'
-import { useLastUse } from '../keystores/keysof.js'
 import { KeyNames } from './keynames.js'
 
 /** @typedef {import('./actions.js').FormProps} FormProps */
@@ -19,7 +19,15 @@ export const theseKeys = ids => (ids.length === 1 ? 'this KMS key' : keysText(id
 
 /** LastUse says when any of the keys was used last. @param {{ ids: string[] }} props */
 export function LastUse({ ids }) {
-  const use = useLastUse(ids)
+  const answers = useReads(ids.map(KeyId => operation('kms', 'GetKeyLastUsage', { KeyId })))
+  if (answers.some(({ output, error }) => !output && !error)) return 'Checking key usage …'
+
+  const failure = answers.find(({ error }) => error)?.error
+  if (failure) return `Key usage could not be checked: ${failure.message}`
+
+  const [use] = answers
+    .flatMap(({ output }) => (output?.KeyLastUsage?.Timestamp ? [output.KeyLastUsage] : []))
+    .toSorted((a, b) => Number(b.Timestamp) - Number(a.Timestamp))
   return use ? `Last used ${fromNow(use.Timestamp, now())} (${use.Operation}).` : 'No usage data is available.'
 }
 

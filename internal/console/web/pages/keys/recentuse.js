@@ -15,16 +15,13 @@ const dayMs = 86_400_000
 export function RecentUse({ ids }) {
   const responses = useReads(ids.map(KeyId => operation('kms', 'GetKeyLastUsage', { KeyId })))
   const failure = responses.find(({ error }) => error)?.error
-  const loading = responses.some(({ output, error }) => !output && !error)
 
   const since = Number(now()) - recentDays * dayMs
   const recent = responses.flatMap(({ output }, n) => {
     const use = output?.KeyLastUsage
     return use && Number(use.Timestamp) >= since ? [{ id: ids[n], use }] : []
   })
-  if (!recent.length && !failure) {
-    return loading ? html`<p>Checking key usage …</p>` : html`<p><${LastUse} ids=${ids} /></p>`
-  }
+  if (!recent.length && !failure) return html`<p><${LastUse} ids=${ids} /></p>`
 
   const subject = ids.length === 1 ? 'This key' : `${recent.length} of these keys`
   const title = `${subject} ${recent.length === 1 ? 'was' : 'were'} used in the last ${recentDays} days`

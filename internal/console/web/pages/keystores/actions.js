@@ -1,13 +1,13 @@
 import { ActionDialog } from '../../action.js'
-import { href } from '../../address.js'
 import { operation } from '../../aws/operation.js'
-import { now } from '../../changes.js'
 import { Menu } from '../../kit/menu.js'
-import { fromNow } from '../../kit/time.js'
+import { useRead } from '../../live.js'
 import { notify } from '../../notices.js'
+import { Problem } from '../../problem.js'
 import { html, useState } from '../../vendor/preact.js'
 import { EditKeyStore } from './edit.js'
 import { useKeysOf } from './keysof.js'
+import { KeyList, LostKeys } from './lostkeys.js'
 import { EditExternal } from './proxy.js'
 import { isExternal } from './state.js'
 
@@ -59,25 +59,17 @@ function Connect({ store, onClose }) {
 
 /** @param {FormProps} props */
 function Disconnect({ store, onClose }) {
+  const { output, error } = useRead(operation('kms', 'DescribeCustomKeyStores', { CustomKeyStoreId: store.CustomKeyStoreId }))
+  const state = output?.CustomKeyStores[0].ConnectionState
+  const harmless = state === 'FAILED' || state === 'DISCONNECTED' || state === 'DISCONNECTING'
   return html`
     <${ActionDialog} title=${`Disconnect ${store.CustomKeyStoreName}?`} submit="Disconnect" operations=${operationsOn(store, 'DisconnectCustomKeyStore')} onCancel=${onClose} onDone=${onClose}>
-      ${store.ConnectionState === 'CONNECTED' ? html`<${LostKeys} id=${store.CustomKeyStoreId} />` : html`<p>The KMS keys in this key store are already unavailable, so disconnecting causes no further downtime.</p>`}
-      ${store.ConnectionState === 'CONNECTED' && isExternal(store) && html`
+      <${Problem} error=${error} />
+      ${harmless ? html`<p>The KMS keys in this key store are already unavailable, so disconnecting causes no further downtime.</p>`
+        : (state || error) && html`<${LostKeys} id=${store.CustomKeyStoreId} until="you reconnect the key store" />`}
+      ${state === 'CONNECTED' && isExternal(store) && html`
         <p>Disconnecting does not fix proxy problems. You can reconnect the key store only while the proxy is healthy. You can change the proxy credential without disconnecting.</p>`}
     <//>`
-}
-
-/** LostKeys says what a disconnection costs. @param {{ id: string }} props of the key store */
-function LostKeys({ id }) {
-  const { keys = [], ids, lastUse: use } = useKeysOf(id)
-  if (!ids) return html`<p>Its KMS keys become unavailable.</p>`
-  if (!ids.length) return html`<p>It has no KMS keys.</p>`
-  return html`
-    <p>
-      ${ids.length === 1 ? '1 KMS key becomes' : `${ids.length} KMS keys become`} unavailable until you reconnect the key store.
-      ${use ? ` Last use: ${fromNow(use.Time, now())}, ${use.Operation}.` : ' None has been used yet.'}
-    </p>
-    <${KeyList} keys=${keys} />`
 }
 
 /** @param {FormProps} props */
@@ -98,13 +90,3 @@ function Delete({ store, onClose, onDeleted }) {
         <${KeyList} keys=${keys} />`}
     <//>`
 }
-
-const maxLinks = 10
-
-/** KeyList links to the keys that an action affects. @param {{ keys: AWS.FoundKey[] }} props */
-const KeyList = ({ keys }) => html`
-  <ul>
-    ${keys.slice(0, maxLinks).map(({ KeyId, Aliases }) => html`
-      <li><a href=${href('keys', KeyId)}>${Aliases?.join(', ') || KeyId}</a></li>`)}
-    ${keys.length > maxLinks && html`<li>and ${keys.length - maxLinks} more</li>`}
-  </ul>`

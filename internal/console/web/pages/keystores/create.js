@@ -18,8 +18,8 @@ const fieldOf = {
   CloudHsmClusterInvalidConfigurationException: 'cluster', CloudHsmClusterNotActiveException: 'cluster', CloudHsmClusterNotFoundException: 'cluster',
 }
 
-/** CreateKeyStore is the page that creates a custom key store of either type. @param {{ tab?: string }} props */
-export function CreateKeyStore({ tab }) {
+/** CreateKeyStore is the page that creates a custom key store of either type. @param {{ tab?: string, cluster?: string }} props */
+export function CreateKeyStore({ tab, cluster }) {
   const external = tab === 'external'
   return html`
     <h1 tabindex="-1">Create key store</h1>
@@ -27,7 +27,7 @@ export function CreateKeyStore({ tab }) {
       { text: 'AWS CloudHSM', href: href('key-stores', 'create'), current: !external },
       { text: 'External', href: href('key-stores', 'create', 'external'), current: external },
     ]} />
-    ${external ? html`<${CreateExternal} onDone=${created} />` : html`<${CreateOnCluster} />`}`
+    ${external ? html`<${CreateExternal} onDone=${created} />` : html`<${CreateOnCluster} preset=${cluster} />`}`
 }
 
 /** created leads to the page of a new key store. @param {string} name @param {string} id */
@@ -36,17 +36,20 @@ function created(name, id) {
   go('key-stores', id)
 }
 
-function CreateOnCluster() {
+/** @param {{ preset?: string }} props the cluster from whose page the reader came */
+function CreateOnCluster({ preset = '' }) {
   const clusters = useRead(operation('cloudhsmv2', 'DescribeClusters'))
   const stores = useRead(operation('kms', 'DescribeCustomKeyStores'))
-  const [{ name, chosen }, setDraft, finish] = useDraft({ name: '', chosen: '' })
+  const [{ name, chosen }, setDraft, finish] = useDraft({ name: '', chosen: preset })
   const [certificate, setCertificate] = useState(/** @type {{ name: string, text: string } | null} */ (null))
   const [password, setPassword] = useState('')
 
   const free = clusters.output && stores.output && freeClusters(clusters.output.Clusters, stores.output.CustomKeyStores)
   const begun = clusters.output?.Clusters.find(({ State }) => /^(CREATE|UNINITIALIZED|INITIALIZE)/.test(State))
-  const cluster = chosen || (free?.[0]?.ClusterId ?? '')
-  const choices = free?.length ? free.map(one => ({ value: one.ClusterId })) : [{ value: '', text: free ? 'No clusters available' : '' }]
+  const ids = free?.map(one => one.ClusterId) ?? []
+  const cluster = ids.find(id => id === chosen) ?? (!chosen && ids.length === 1 ? ids[0] : '')
+  const none = { value: '', text: ids.length ? 'Choose a cluster' : free ? 'No clusters available' : '' }
+  const choices = [...cluster ? [] : [none], ...ids.map(value => ({ value }))]
   const create = operation('kms', 'CreateCustomKeyStore', {
     CustomKeyStoreName: name || undefined, CloudHsmClusterId: cluster || undefined,
     TrustAnchorCertificate: certificate ? file(certificate.text, certificate.name) : undefined,
@@ -56,7 +59,8 @@ function CreateOnCluster() {
     finish()
     created(name, CustomKeyStoreId)
   }
-  const missing = (free?.length === 0 && 'No cluster is available for a new key store.') || (!certificate && 'Choose the certificate first.')
+  const missing = (free?.length === 0 && 'No cluster is available for a new key store.') ||
+    (!cluster && 'Choose a cluster first.') || (!certificate && 'Choose the certificate first.')
   return html`
     ${free?.length === 0 && html`
       <${Notice} is="atRisk" title="First, you need a cluster">

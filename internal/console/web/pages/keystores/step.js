@@ -3,7 +3,7 @@ import { href } from '../../address.js'
 import { operation } from '../../aws/operation.js'
 import { Button } from '../../kit/button.js'
 import { Command } from '../../kit/copy.js'
-import { refresh } from '../../live.js'
+import { refresh, useRead } from '../../live.js'
 import { Problem } from '../../problem.js'
 import { html, useState } from '../../vendor/preact.js'
 import { isProcedure, operationsOf, restoresMaterial } from './calls.js'
@@ -34,8 +34,9 @@ export function StepAction({ step, store, onRestore }) {
     setSeen(examinedAt(outputs.at(-1).KeyStores[0]))
     refresh(examine)
   })
-  const [asking, setAsking] = useState(false)
+  const [asking, setAsking] = useState('') // the calls in question: the dialog closes if the doctor changes the step
   const operations = operationsOf(step)
+  const calls = JSON.stringify(operations)
   const inTerminal = (/** @type {string} */ lead, /** @type {string} */ command) => html`
     <p><small>${lead} a terminal${store.Environment && " on the keyward host"}:</small></p>
     <${Command}>${[store.Environment, command].filter(Boolean).join(' &&\n')}<//>`
@@ -53,19 +54,26 @@ export function StepAction({ step, store, onRestore }) {
   const { name } = operations[operations.length - 1]
   const label = name === 'DeleteHsm' && operations.length > 1 ? 'Delete HSMs' : labels[name] ?? name
   const done = () => {
-    setAsking(false)
+    setAsking('')
     perform([examine])
   }
   return html`
     ${step.Configure && inTerminal('CloudHSM CLI needs the new cluster’s CA certificate, which the console cannot install. First run this in', step.Configure)}
     <div class="do">
-      <${Button} primary busy=${busy || examinedAt(store) < seen} onClick=${() => (step.Deletes ? setAsking(true) : perform([...operations, examine]))}>${label}<//>
+      <${Button} primary busy=${busy || examinedAt(store) < seen} onClick=${() => (step.Deletes ? setAsking(calls) : perform([...operations, examine]))}>${label}<//>
       ${!isProcedure(step) && html`<${CommandsFor} operations=${operations} />`}
     </div>
     ${isProcedure(step) && inTerminal('Or run the whole step in', step.Command ?? '')}
     <${Problem} error=${error} />
-    ${asking && html`
-      <${ActionDialog} title=${`${label}?`} submit=${label} operations=${operations} onCancel=${() => setAsking(false)} onDone=${done}>
+    ${asking === calls && html`
+      <${ActionDialog} title=${`${label}?`} submit=${label} operations=${operations} onCancel=${() => setAsking('')} onDone=${done}>
         <p>${step.Purpose} This cannot be undone.</p>
+        <${Reexamined} id=${store.Id} />
       <//>`}`
+}
+
+/** Reexamined makes a dialog wait for a new diagnosis of a key store. @param {{ id: string }} props */
+function Reexamined({ id }) {
+  const { error } = useRead(operation('keyward', 'DiagnoseKeyStore', { CustomKeyStoreId: id }))
+  return html`<${Problem} error=${error} title="Could not check whether this step is still necessary" />`
 }

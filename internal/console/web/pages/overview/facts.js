@@ -2,6 +2,7 @@
 import { href } from '../../address.js'
 import { operation } from '../../aws/operation.js'
 import { now } from '../../changes.js'
+import { useMay } from '../../denied.js'
 import { Status } from '../../kit/status.js'
 import { fromNow, Time } from '../../kit/time.js'
 import { useRead } from '../../live.js'
@@ -14,7 +15,7 @@ import { isReady, MachineState } from '../clusters/machine.js'
 /** Facts leaves out what the reader may not see. */
 export function Facts() {
   const keys = useRead(operation('keyward', 'FindKeys', { MaxResults: 1 })).output
-  const { output, error } = useRead(operation('keyward', 'DescribeInstallation'))
+  const { output, error } = useRead(useMay('keyward:DescribeInstallation') && operation('keyward', 'DescribeInstallation'))
   return html`
     ${!missingAction(error) && html`<${Problem} error=${error} title="Cannot show backups and hosts" />`}
     ${(keys || output) && html`

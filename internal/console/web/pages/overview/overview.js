@@ -14,7 +14,7 @@ import { OwnKeys } from '../keys/own.js'
 import { EndingKey, FurtherKeys, isRiskyDeletion, useEndingKeys } from './endingkeys.js'
 import { Facts } from './facts.js'
 import { causeOf, Clients, Failures, useFailures } from './failures.js'
-import { FailingScopes, isBroken, Scopes, useScopes } from './scopes.js'
+import { FailingScopes, needsAttention, Scopes, useScopes } from './scopes.js'
 
 const Activity = later(async () => (await import('./activity.js')).Activity)
 const Minutes = later(async () => (await import('./minutes.js')).Minutes)
@@ -149,7 +149,7 @@ function Attention({ diagnosis }) {
   const changing = stores.filter(store => !store.Findings.length && ['CONNECTING', 'DISCONNECTING'].includes(store.ConnectionState))
   const due = dueEndings(endings.output?.Endings ?? [], diagnosis.output?.ReportedEndings ?? [])
   const unseenEndings = !missingAction(endings.error) && endings.error
-  const count = [findings, unseen, changing, keys, warnings, due, scopes.failing.filter(isBroken)].flat().length + [unseenKeys, unseenEndings, failures && !harmless].filter(Boolean).length
+  const count = [findings, unseen, changing, keys, warnings, due, scopes.failing.filter(needsAttention)].flat().length + [unseenKeys, unseenEndings, failures && !harmless].filter(Boolean).length
   const known = output && [diagnosis, activity, endings, scopes].every(answer => answer.output || answer.error)
   if (!count && !known) return html`<section class="panel attention" aria-label="Health" aria-busy="true"><h2>Checking …</h2><p>This check covers key stores, keys and the latest calls.</p></section>`
   const healthy = scopes.onlyThis ? 'Everything is healthy' : 'This account and Region are healthy'
