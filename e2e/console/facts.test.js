@@ -17,7 +17,7 @@ const env = { ...process.env, AWS_ACCESS_KEY_ID: AccessKey.AccessKeyId, AWS_SECR
 
 /** of returns a function that calls a service as the team. @param {any} service @returns {(name: any, input?: any) => Promise<any>} */
 const of = service => (name, input = {}) => client.call({ service, name, input }, region)
-const [kms, cloudhsm, iam] = [of('kms'), of('cloudhsmv2'), of('iam')]
+const [kms, cloudhsm] = [of('kms'), of('cloudhsmv2')]
 
 /** @param {string[]} args */
 const keyward = (args, options = {}) => execFileSync('keyward', args, { env, encoding: 'utf8', stdio: 'pipe', ...options }).trim()
@@ -26,6 +26,7 @@ const page = await (await newContext()).newPage()
 await page.goto(keyward(['console']))
 await page.getByRole('heading', { name: 'Overview' }).waitFor()
 const { open, choose, press, confirm, tick, dialog, section } = keyboardOf(page)
+const iam = (/** @type {string} */ name, /** @type {object} */ input) => callIn(page, 'iam', name, input)
 
 /** onCall replaces the handling of an operation's calls. @param {string} name @param {(route: import('playwright-core').Route) => unknown} handle */
 const onCall = (name, handle) =>
@@ -176,6 +177,7 @@ test('Create key store selects the cluster that the reader came from', async () 
 
   await open('key-stores/create')
   await field.getByRole('option', { name: 'Choose a cluster', selected: true }).waitFor({ state: 'attached' })
+  await page.getByLabel('Custom key store name').fill('Third')
   await look(page, 'facts-create-key-store')
   for (const id of clusters) await deleteHsms(id)
 })

@@ -180,6 +180,7 @@ describe('custom key stores', () => {
     assert.ok(await command.isHidden(), 'the command is not folded away')
     await dialog.getByText('Show the command').press('Enter')
     await command.waitFor()
+    await dialog.getByRole('button', { name: 'Disconnect', exact: true, disabled: false }).waitFor()
     await dialog.getByRole('button', { name: 'Cancel' }).focus()
     await page.keyboard.press('Tab')
     await page.keyboard.press('Enter')
