@@ -23,6 +23,7 @@ export function EditKeyStore({ store, cluster: preset = store.CloudHsmClusterId,
   const options = [
     { value: store.CloudHsmClusterId, text: current ? clusterText(current, backups) : `${store.CloudHsmClusterId}${known ? ' (deleted)' : ''}` },
     ...clusters.filter(one => isRelated(one, store, clusters)).map(one => ({ value: one.ClusterId, text: clusterText(one, backups) })),
+    ...(known || preset === store.CloudHsmClusterId ? [] : [{ value: preset }]),
   ]
 
   const changes = [
