@@ -10,7 +10,7 @@ import (
 // onlyCommandOf returns an option that leaves out the top-level commands that args do not name.
 // Building all of them takes about as long as the rest of a process's startup.
 func onlyCommandOf(args []string) []kong.Option {
-	if len(args) == 0 {
+	if len(args) == 0 || strings.HasPrefix(args[0], "-") {
 		return nil
 	}
 	named := strings.ReplaceAll(args[0], "-", "")

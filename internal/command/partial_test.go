@@ -19,18 +19,26 @@ func TestPartialCommandTree(t *testing.T) {
 			t.Errorf("the parser for %s has %d commands", command.Name, len(got.Children))
 		}
 
-		for _, flag := range []string{"--help", "--no-such-flag"} {
-			var want, got strings.Builder
-			env := cli.Env{Args: []string{command.Name, flag}, Getenv: func(string) string { return "" }}
+		wantSameOutput(t, command.Name, "--help")
+		wantSameOutput(t, command.Name, "--no-such-flag")
+	}
 
-			env.Stdout, env.Stderr = &want, &want
-			run(t.Context(), NewParser(env), env)
-			env.Stdout, env.Stderr = &got, &got
-			Run(t.Context(), env)
+	for _, word := range []string{"--help", "-h", "--version", "--dev", "help", "keystore"} {
+		wantSameOutput(t, word)
+	}
+}
 
-			if got.String() != want.String() {
-				t.Errorf("%s %s prints\n%s\ninstead of\n%s", command.Name, flag, &got, &want)
-			}
-		}
+func wantSameOutput(t *testing.T, args ...string) {
+	t.Helper()
+	var want, got strings.Builder
+	env := cli.Env{Args: args, Getenv: func(string) string { return "" }}
+
+	env.Stdout, env.Stderr = &want, &want
+	run(t.Context(), NewParser(env), env)
+	env.Stdout, env.Stderr = &got, &got
+	Run(t.Context(), env)
+
+	if got.String() != want.String() {
+		t.Errorf("%s prints\n%s\ninstead of\n%s", args, &got, &want)
 	}
 }
