@@ -130,11 +130,6 @@ func symmetricOperations(b *testing.B, inStore bool) (all []timed) {
 			return v.repeat("transit/datakey/plaintext/"+v.newKey("aes256-gcm96"), members{})
 		},
 	}, timed{
-		name: "GenerateDataKeyPair-P256",
-		keyward: func(t *target) func() [][]byte {
-			return t.repeat(b, "GenerateDataKeyPair", members{"KeyId": t.key, "KeyPairSpec": "ECC_NIST_P256"})
-		},
-	}, timed{
 		"GenerateRandom",
 		func(t *target) func() [][]byte {
 			return t.repeat(b, "GenerateRandom", with(members{"NumberOfBytes": 1024}, t.storeOfKey(b)))
@@ -213,6 +208,11 @@ func asymmetricOperations(b *testing.B) (all []timed) {
 		},
 		func(v *vault) func() [][]byte {
 			return v.repeat("transit/hmac/"+v.newKey("aes256-gcm96"), members{"input": messages["4KB"]})
+		},
+	}, timed{
+		name: "GenerateDataKeyPair-P256",
+		keyward: func(t *target) func() [][]byte {
+			return t.repeat(b, "GenerateDataKeyPair", members{"KeyId": t.key, "KeyPairSpec": "ECC_NIST_P256"})
 		},
 	}, timed{
 		name: "DeriveSharedSecret-P256",

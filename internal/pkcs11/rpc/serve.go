@@ -187,6 +187,7 @@ func (s *server) start(ctx context.Context, call func()) {
 	s.calls.Go(func() {
 		for {
 			call()
+			call = nil // releases the request
 
 			select {
 			case call = <-s.idle:
