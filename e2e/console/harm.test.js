@@ -236,6 +236,20 @@ test('an invitation to 21 keys continues after a lost response', async () => {
   }
 })
 
+test('a repeated invitation does not keep the access level of the first attempt', async () => {
+  await visit('invite')
+  await page.getByLabel('User name').fill('frank')
+  await tick('Administrator', 'radio')
+  await failOnce('CreateAccessKey')
+  await press('Create invitation')
+  await page.getByRole('list', { name: 'Completed steps' }).waitFor()
+
+  await tick('Read-only', 'radio')
+  await press('Create invitation')
+  await failure().getByText('AdministratorAccess').waitFor()
+  assert.deepEqual((await iam('ListAccessKeys', { UserName: 'frank' })).AccessKeyMetadata, [])
+})
+
 test('no invitation to a key whose policy ignores IAM policies', async () => {
   const only = { Effect: 'Allow', Principal: { AWS: `arn:aws:iam::${account}:user/admin` }, Action: 'kms:*', Resource: '*' }
   const describe = { ...only, Principal: { AWS: account }, Action: 'kms:DescribeKey' }

@@ -2,6 +2,8 @@ package operator
 
 import (
 	"context"
+	"encoding/json"
+	"strings"
 
 	"keyward/internal/api/operation"
 	"keyward/internal/services/identity/iam"
@@ -27,7 +29,7 @@ type AllowedOnKey struct {
 func (s *PeopleService) rehearseIamCalls(
 	ctx context.Context, c *operation.Call, in *RehearseIamCallsInput,
 ) (*RehearseIamCallsOutput, error) {
-	c.Event.Request.Add("operations", operation.Each(in.Calls, func(s iam.Step) string { return *s.Operation }))
+	c.Event.Request.Add("calls", operation.Each(in.Calls, describeStep))
 
 	created, err := iam.Rehearse(ctx, s.Identity, c, in.Calls)
 	out := &RehearseIamCallsOutput{Keys: []AllowedOnKey{}}
@@ -46,4 +48,16 @@ func (s *PeopleService) rehearseIamCalls(
 		out.Keys = append(out.Keys, AllowedOnKey{KeyId: id, Allowed: may.Allowed})
 	}
 	return out, nil
+}
+
+// describeStep returns a step's operation and targets for the audit log. The input is not validated yet.
+func describeStep(s iam.Step) string {
+	const maxLength = 256
+
+	var in struct{ UserName, RoleName, GroupName, PolicyName, PolicyArn string }
+	_ = json.Unmarshal([]byte(*s.Input), &in) // the rehearsal rejects malformed input
+
+	words := []string{*s.Operation, in.UserName, in.RoleName, in.GroupName, in.PolicyName, in.PolicyArn}
+	text := strings.Join(strings.Fields(strings.Join(words, " ")), " ")
+	return strings.ToValidUTF8(text[:min(len(text), maxLength)], "")
 }

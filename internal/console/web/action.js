@@ -9,8 +9,8 @@ import { Dialog } from './kit/dialog.js'
 import { TextField } from './kit/fields.js'
 import { bare } from './kit/pasted.js'
 import { useUnsaved } from './kit/unsaved.js'
-import { hurry } from './live.js'
-import { checkSteps, hasSucceeded } from './preflight.js'
+import { hurry, isTemporary } from './live.js'
+import { checkNothingDropped, checkSteps, hasSucceeded } from './preflight.js'
 import { Problem } from './problem.js'
 import { Progress } from './progress.js'
 import { Removals } from './removals.js'
@@ -52,6 +52,7 @@ export function usePerform(onDone, check) {
     unanswered.current = ''
 
     const remaining = operations.filter(operation => !done.current.has(nameOf(operation)))
+    checkNothingDropped([...done.current.values()].map(({ operation }) => operation), operations)
     await check?.(remaining)
     await checkSteps(remaining)
 
@@ -59,7 +60,7 @@ export function usePerform(onDone, check) {
       try {
         done.current.set(nameOf(operation), { operation, output: await session.call(/** @type {any} */ (operation), address.region) })
       } catch (error) {
-        if (!(error instanceof Refusal)) unanswered.current = nameOf(operation)
+        if (isTemporary(/** @type {Error} */ (error))) unanswered.current = nameOf(operation)
         throw error
       }
     }

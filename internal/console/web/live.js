@@ -32,7 +32,7 @@ const retryRest = 5000
 const maxRetryRest = 60_000
 
 /** isTemporary reports whether an error is a fault of the server or of a proxy. @param {Error} [error] */
-const isTemporary = error => !!error && (!(error instanceof Refusal) || /Timeout|Internal|Unavailable|Throttling/.test(error.code))
+export const isTemporary = error => !!error && (!(error instanceof Refusal) || /Timeout|Internal|Unavailable|Throttling/.test(error.code))
 
 /** wasThrottled reports whether a diagnosis lacks facts because its own calls were throttled. @param {AWS.Output<'keyward', 'DiagnoseKeyStore'>} [report] */
 const wasThrottled = report => !!report && [...report.KeyStores, report.Clients].some(part => part?.Unknown?.some(({ Code }) => Code === 'throttled'))

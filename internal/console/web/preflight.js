@@ -3,6 +3,7 @@ import { address } from './address.js'
 import { Refusal } from './aws/client.js'
 import { operation } from './aws/operation.js'
 import { callAll } from './aws/pages.js'
+import { equal } from './aws/values.js'
 import { refresh } from './live.js'
 import { needs } from './problem.js'
 import * as session from './session.js'
@@ -43,8 +44,21 @@ export async function checkSteps(operations) {
 }
 
 /**
+ * checkNothingDropped throws if an earlier attempt has attached a policy that the form no longer shows.
+ *
+ * @param {AWS.AnyOperation[]} completed @param {AWS.AnyOperation[]} operations
+ */
+export function checkNothingDropped(completed, operations) {
+  const dropped = completed.find(step => /^Attach\w+Policy$/.test(step.name) && !operations.some(one => equal(one, step)))
+  if (!dropped) return
+
+  const { PolicyArn } = /** @type {{ PolicyArn: string }} */ (dropped.input)
+  throw new Error(`${PolicyArn} is already attached. Restore your earlier choices to continue, or cancel and detach it.`)
+}
+
+/**
  * hasSucceeded reports whether an operation whose response was lost has created its IAM resource.
- * Repeating the other operations of a change does no harm.
+ * Repeating it would fail, because the name is taken.
  *
  * @param {AWS.AnyOperation} operation
  */

@@ -99,6 +99,9 @@ func (r rehearsal) perform(ctx context.Context, step Step) (any, error) {
 	if err == nil {
 		return row.Invoke(ctx, &c, in)
 	}
+	if !fault.Is(err, "AccessDenied") {
+		return nil, err
+	}
 
 	c.Principal = r.original.Principal
 	if _, _, before := r.authorize(ctx, &c, step); before != nil {

@@ -1,6 +1,7 @@
 import { ActionDialog, CommandsFor, usePerform } from '../../action.js'
 import { href } from '../../address.js'
 import { operation } from '../../aws/operation.js'
+import { equal } from '../../aws/values.js'
 import { Button } from '../../kit/button.js'
 import { Command } from '../../kit/copy.js'
 import { refresh, useRead } from '../../live.js'
@@ -34,9 +35,9 @@ export function StepAction({ step, store, onRestore }) {
     setSeen(examinedAt(outputs.at(-1).KeyStores[0]))
     refresh(examine)
   })
-  const [asking, setAsking] = useState('') // the calls in question: the dialog closes if the doctor changes the step
+  // The dialog closes if the doctor changes the step, unless the dialog's own calls are the cause.
+  const [asking, setAsking] = useState(/** @type {{ operations: AWS.AnyOperation[], begun?: boolean } | null} */ (null))
   const operations = operationsOf(step)
-  const calls = JSON.stringify(operations)
   const inTerminal = (/** @type {string} */ lead, /** @type {string} */ command) => html`
     <p><small>${lead} a terminal${store.Environment && " on the keyward host"}:</small></p>
     <${Command}>${[store.Environment, command].filter(Boolean).join(' &&\n')}<//>`
@@ -54,19 +55,20 @@ export function StepAction({ step, store, onRestore }) {
   const { name } = operations[operations.length - 1]
   const label = name === 'DeleteHsm' && operations.length > 1 ? 'Delete HSMs' : labels[name] ?? name
   const done = () => {
-    setAsking('')
+    setAsking(null)
     perform([examine])
   }
   return html`
     ${step.Configure && inTerminal('CloudHSM CLI needs the new cluster’s CA certificate, which the console cannot install. First run this in', step.Configure)}
     <div class="do">
-      <${Button} primary busy=${busy || examinedAt(store) < seen} onClick=${() => (step.Deletes ? setAsking(calls) : perform([...operations, examine]))}>${label}<//>
+      <${Button} primary busy=${busy || examinedAt(store) < seen} onClick=${() => (step.Deletes ? setAsking({ operations }) : perform([...operations, examine]))}>${label}<//>
       ${!isProcedure(step) && html`<${CommandsFor} operations=${operations} />`}
     </div>
     ${isProcedure(step) && inTerminal('Or run the whole step in', step.Command ?? '')}
     <${Problem} error=${error} />
-    ${asking === calls && html`
-      <${ActionDialog} title=${`${label}?`} submit=${label} operations=${operations} onCancel=${() => setAsking('')} onDone=${done}>
+    ${asking && (asking.begun || equal(asking.operations, operations)) && html`
+      <${ActionDialog} title=${`${label}?`} submit=${label} operations=${asking.operations}
+        check=${async () => setAsking({ ...asking, begun: true })} onCancel=${() => setAsking(null)} onDone=${done}>
         <p>${step.Purpose} This cannot be undone.</p>
         <${Reexamined} id=${store.Id} />
       <//>`}`
