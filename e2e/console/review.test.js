@@ -164,5 +164,5 @@ test('pages', t => examine(t, [
     },
   },
   { name: 'key-policy-denied', address: `keys/${key}/policy`, text: 'dana can delete it' },
-  { name: 'key-access-denied', address: `keys/${key}/access`, text: 'explicit denies and permissions boundaries' },
+  { name: 'key-access-denied', address: `keys/${key}/access`, text: 'This list reflects explicit denies' },
 ], page))
