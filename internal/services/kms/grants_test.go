@@ -119,6 +119,21 @@ func TestFindKeysReadsGrantsOnlyIfPoliciesDoNotAllow(t *testing.T) {
 	}
 }
 
+func TestCreateGrantReadsGrantsOnlyIfPoliciesDoNotAllow(t *testing.T) {
+	w := newWorld(t, kms.Limits{})
+	k := w.createKey()
+	reads := 0
+	w.store = &racingStore{w.store, func() { reads++ }}
+	w.restart(kms.Limits{})
+
+	for range 2 {
+		w.grant(k, w.call("CreateGrant").Caller.ARN, "Decrypt")
+	}
+	if reads != 0 {
+		t.Errorf("grants were read %d times", reads)
+	}
+}
+
 func TestRepeatedCreateGrantReturnsSameGrant(t *testing.T) {
 	w := newWorld(t, kms.Limits{})
 	k := w.createKey()

@@ -40,9 +40,8 @@ func (s *kmsStore) Grant(ctx context.Context, scope arn.Scope, keyID, id string)
 }
 
 func (s *kmsStore) Grants(ctx context.Context, scope arn.Scope, keyID string, f keys.GrantFilter, limit int) ([]keys.Grant, error) {
-	if f == (keys.GrantFilter{Grantee: f.Grantee}) && f.Grantee != "" {
-		all, err := grantsTo.proved(ctx, s.db.read, scope.Account, scope.Region, keyID, f.Grantee)
-		return byValue(all[:min(len(all), limit)], err)
+	if f == (keys.GrantFilter{Grantee: f.Grantee}) && f.Grantee != "" && limit == keys.AllGrants {
+		return byValue(grantsTo.proved(ctx, s.db.read, scope.Account, scope.Region, keyID, f.Grantee))
 	}
 	q, args := listGrants(f)
 	return byValue(q.page(ctx, s.db.read, limit, append([]any{scope.Account, scope.Region, keyID}, args...)...))

@@ -64,10 +64,28 @@ func principal(call *operation.Call) *policy.Principal {
 // account is the same as for a key that the caller may not use.
 func (s *Service) Authorize(ctx context.Context, call *operation.Call, q *Request, t *Target) error {
 	c := s.newKeyContext(ctx, call, q, t)
+
+	// These calls remove grants from the cache. A caller that is also their grantee would reread all of them each time.
+	changesGrants := q.Operation == "CreateGrant" || q.Operation == "RevokeGrant"
+	if changesGrants && c.allowedWithoutGrants() {
+		return call.Allow()
+	}
+
 	if err := c.addKeyPolicy(); err != nil {
 		return err
 	}
 	return c.check(t.On)
+}
+
+// allowedWithoutGrants reports whether policies alone allow a request on a key. Grants can only add to that.
+func (c *keyContext) allowedWithoutGrants() bool {
+	k := c.target.Key
+	if k == nil {
+		return false
+	}
+
+	c.request.ResourcePolicy, c.request.AWSManaged = k.Compiled, k.Managed
+	return policy.Evaluate(&c.request).Allowed && c.failure == nil
 }
 
 // addKeyPolicy adds the key's policy and grants to the request.

@@ -21,12 +21,8 @@ func (s *Service) May(ctx context.Context, call *operation.Call, operation strin
 	}
 	c := s.newKeyContext(ctx, call, &q, &t)
 	c.request.ResourcePolicy = nil
-	if k != nil {
-		// Grants only add permissions, and reading them can take a query for each key of a list. So the policies are tried alone first.
-		c.request.ResourcePolicy = k.Compiled
-		if policy.Evaluate(&c.request).Allowed && c.failure == nil {
-			return true, nil
-		}
+	if c.allowedWithoutGrants() { // reading them can take a query for each key of a list
+		return true, nil
 	}
 	if err := c.addKeyPolicy(); err != nil {
 		return false, err

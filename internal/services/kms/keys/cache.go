@@ -82,9 +82,15 @@ func (c *Cache[K, V]) peek(k K) (v V, ok bool) {
 
 // Put stores v unless a record of the shard has changed since Get. Other entries make room for it.
 func (c *Cache[K, V]) Put(k K, v V, generation uint64) {
-	if c.weigh(v) <= c.budget.limit/largest {
+	if c.fits(v) {
 		c.store(k, v, generation, true)
 	}
+}
+
+// fits lets a large value, such as thousands of grants, use only the free part of the budget.
+func (c *Cache[K, V]) fits(v V) bool {
+	w := c.weigh(v)
+	return w <= c.budget.limit/largest || w <= c.budget.free()
 }
 
 // store returns false if a record of the shard has changed since generation, or k is changing.
@@ -135,7 +141,7 @@ func (c *Cache[K, V]) filler() func(K, V) bool {
 		s.mu.RUnlock()
 	}
 	return func(k K, v V) bool {
-		if w := c.weigh(v); w > c.budget.limit/largest && w > c.budget.free() {
+		if !c.fits(v) {
 			c.budget.exceeded.Store(true)
 			return true
 		}

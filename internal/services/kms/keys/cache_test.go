@@ -149,4 +149,9 @@ func TestCachesAreBounded(t *testing.T) {
 	if grown.size() != 0 {
 		t.Errorf("an empty cache has %d bytes", grown.size())
 	}
+
+	put(grown, -1, 41)
+	if _, _, ok := grown.Get(-1); !ok {
+		t.Error("a large entry was not stored although the budget had room")
+	}
 }

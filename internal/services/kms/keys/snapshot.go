@@ -292,10 +292,10 @@ func (s *Records) AliasTarget(ctx context.Context, ref AliasRef) (string, error)
 	return a.KeyID, nil
 }
 
-// AllAliases and allGrants are larger than any number of aliases or grants of a key.
+// AllAliases and AllGrants are larger than any number of aliases or grants of a key.
 const (
 	AllAliases = 1 << 20
-	allGrants  = 1 << 30
+	AllGrants  = 1 << 30
 )
 
 // AliasesOf returns the names of a key's aliases. The caller must not modify the list.
@@ -365,7 +365,7 @@ func (s *Records) readHolders(ctx context.Context, key KeyRef) (g grantees, _ er
 }
 
 func (s *Records) readGrants(ctx context.Context, ref GrantRef) (all []policy.Grant, _ error) {
-	found, err := s.store.Grants(ctx, ref.key.Scope, ref.key.ID, GrantFilter{Grantee: ref.grantee}, allGrants)
+	found, err := s.store.Grants(ctx, ref.key.Scope, ref.key.ID, GrantFilter{Grantee: ref.grantee}, AllGrants)
 	if err != nil {
 		return nil, err
 	}
