@@ -115,14 +115,15 @@ func dataWithTeams(b *testing.B, accounts, keysPerScope int) string {
 			template.Scope.Account = team
 
 			for _, template.Scope.Region = range []string{"us-east-1", "eu-west-1"} {
-				storeUsedKeys(b, opened, template, keysPerScope)
+				storeUsedKeys(b, opened, template, 0, keysPerScope)
 			}
 		}
 	}))
 	return i.Data
 }
 
-func storeUsedKeys(b *testing.B, i *installation.Installation, template *keys.Key, count int) {
+// storeUsedKeys numbers the aliases from first.
+func storeUsedKeys(b *testing.B, i *installation.Installation, template *keys.Key, first, count int) {
 	use := i.Event("Encrypt")
 	generator := material.NewDefaultStore(i.Root)
 
@@ -133,7 +134,7 @@ func storeUsedKeys(b *testing.B, i *installation.Installation, template *keys.Ke
 			k.Material = must.Get(generator.Generate(b.Context(), &k))
 			must.Do(b, tx.InsertKey(&k))
 
-			alias := keys.Alias{Scope: k.Scope, Name: fmt.Sprint("alias/payments/", n), KeyID: k.ID, Created: k.Created}
+			alias := keys.Alias{Scope: k.Scope, Name: fmt.Sprint("alias/payments/", first+n), KeyID: k.ID, Created: k.Created}
 			must.Do(b, tx.InsertAlias(&alias))
 			use.Used = append(use.Used, audit.Use{Scope: k.Scope, KeyID: k.ID})
 		}

@@ -20,7 +20,10 @@ func BenchmarkLargeLists(b *testing.B) {
 	t := startTarget(b, keywardtest.Options{Args: []string{"--empty", "--quota", "keys=1000000"}}, false)
 	t.Stop()
 	must.Do(b, changeFolder(b, t.Data, func(opened *installation.Installation) {
-		storeUsedKeys(b, opened, must.Get(opened.DB.KMS().Key(b.Context(), home, t.key)), keyCount)
+		template := must.Get(opened.DB.KMS().Key(b.Context(), home, t.key))
+		for first := 0; first < keyCount; first += 1000 {
+			storeUsedKeys(b, opened, template, first, 1000)
+		}
 	}))
 	t.Up()
 	t.pids = processes(t.Installation)

@@ -240,7 +240,10 @@ func managementOperations(b *testing.B) []timed {
 				return constant(onWire(on), onWire(off))
 			}},
 		{name: "UpdateKeyDescription-8KB", keyward: onNewKey("UpdateKeyDescription", members{"Description": strings.Repeat("x", 8192)})},
-		{name: "CreateGrant", keyward: onNewKey("CreateGrant", members{"GranteePrincipal": adminARN, "Operations": []string{"Decrypt"}})},
+		{name: "CreateGrant", keyward: func(t *target) func() [][]byte {
+			return onNewKey("CreateGrant", members{"GranteePrincipal": t.newRole(b), "Operations": []string{"Decrypt"}})(t)
+		}},
+		{name: "CreateGrant-to-caller", keyward: onNewKey("CreateGrant", members{"GranteePrincipal": adminARN, "Operations": []string{"Decrypt"}})},
 		{"AssumeRole", func(t *target) func() [][]byte { return t.assumeRole(b) },
 			func(v *vault) func() [][]byte { return v.repeat("auth/token/create", members{"ttl": "1h"}) }},
 	}
@@ -279,12 +282,15 @@ func (t *target) storeOfKey(b *testing.B) members {
 	return key
 }
 
-func (t *target) assumeRole(b *testing.B) func() [][]byte {
+// newRole returns the ARN of a role that the administrator may assume.
+func (t *target) newRole(b *testing.B) string {
 	trust := `{"Version":"2012-10-17","Statement":{"Effect":"Allow","Principal":{"AWS":"` + adminARN + `"},"Action":"sts:AssumeRole"}}`
 	in := &iam.CreateRoleInput{RoleName: new(rand.Text()), AssumeRolePolicyDocument: &trust}
-	role := must.Get(iam.NewFromConfig(t.Config()).CreateRole(b.Context(), in)).Role
+	return *must.Get(iam.NewFromConfig(t.Config()).CreateRole(b.Context(), in)).Role.Arn
+}
 
-	body := url.Values{"Action": {"AssumeRole"}, "Version": {"2011-06-15"}, "RoleArn": {*role.Arn}, "RoleSessionName": {"bench"}}.Encode()
+func (t *target) assumeRole(b *testing.B) func() [][]byte {
+	body := url.Values{"Action": {"AssumeRole"}, "Version": {"2011-06-15"}, "RoleArn": {t.newRole(b)}, "RoleSessionName": {"bench"}}.Encode()
 	hash := fmt.Sprintf("%x", sha256.Sum256([]byte(body)))
 
 	return func() [][]byte {

@@ -99,6 +99,12 @@ func (s *KeyService) findKeys(ctx context.Context, c *operation.Call, in *FindKe
 	}
 	out := &FindKeysOutput{Keys: []FoundKey{}, Total: aws.Int64(int64(len(found.Keys))), Hidden: aws.Int64(int64(found.Hidden))}
 	rest := found.Keys
+	byUse := by == "LastUse"
+	if byUse {
+		if err := s.Keys.Catalog.AddLastUses(ctx, c, rest); err != nil {
+			return nil, err
+		}
+	}
 	if after != nil {
 		rest = slices.DeleteFunc(rest, func(k catalog.FoundKey) bool { return order.Compare(order.Place(&k), *after) <= 0 })
 	}
@@ -107,6 +113,11 @@ func (s *KeyService) findKeys(ctx context.Context, c *operation.Call, in *FindKe
 		rest = rest[:limit]
 		out.NextToken, err = writePlace(order.Place(&rest[limit-1]))
 		if err != nil {
+			return nil, err
+		}
+	}
+	if !byUse {
+		if err := s.Keys.Catalog.AddLastUses(ctx, c, rest); err != nil {
 			return nil, err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
+	"keyward/internal/api/operation"
 	"keyward/internal/base/arn"
 	"keyward/internal/base/fault"
 	"keyward/internal/services/kms/keys"
@@ -104,7 +105,7 @@ func (v *inventory) readDetails(ctx context.Context, scope arn.Scope, all []*key
 	store := v.Keys.Access.Store
 	first, last := all[0].ID, all[len(all)-1].ID
 
-	uses, err := store.LastUses(ctx, scope, first, last)
+	uses, err := store.LastUses(ctx, scope, operation.Each(all, func(k *keys.Snapshot) string { return k.ID }))
 	if err != nil {
 		return nil, err
 	}

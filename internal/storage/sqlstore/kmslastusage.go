@@ -80,10 +80,10 @@ func (s *kmsStore) LastUse(ctx context.Context, scope arn.Scope, id string) (las
 }
 
 // LastUses implements keys.Store.
-func (s *kmsStore) LastUses(ctx context.Context, scope arn.Scope, first, last string) (map[string]keys.LastUse, error) {
+func (s *kmsStore) LastUses(ctx context.Context, scope arn.Scope, ids []string) (map[string]keys.LastUse, error) {
 	all := make(map[string]keys.LastUse)
 	rows, err := s.db.read.QueryContext(ctx, `SELECT key_id, operation, used_ms, event_id, request_id FROM kms_last_usage
-		WHERE account = ? AND region = ? AND key_id BETWEEN ? AND ?`, scope.Account, scope.Region, first, last)
+		WHERE account = ? AND region = ? AND key_id IN (`+s.db.dialect.Texts+`)`, scope.Account, scope.Region, asJSON(&ids))
 	_, err = collect(rows, err, func(row scanner) (struct{}, error) {
 		var id string
 		var last keys.LastUse

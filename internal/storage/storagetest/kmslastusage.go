@@ -93,7 +93,7 @@ func usesAfterReturn(t *testing.T, e engine[keys.Store]) {
 	if err != nil || last != (keys.LastUse{}) || !tracked.Equal(returned) {
 		t.Errorf("got %+v, tracked since %v: %v", last, tracked, err)
 	}
-	all := must.Value(e.Store.LastUses(t.Context(), k.Scope, k.ID, k.ID))(t)
+	all := must.Value(e.Store.LastUses(t.Context(), k.Scope, []string{k.ID}))(t)
 	wantEqual(t, keys.LastUse{Time: returned}, all[k.ID])
 
 	record(t, e, use("Encrypt", 2, k))

@@ -29,7 +29,9 @@ type FoundKey struct {
 	*types.KeyMetadata
 	Aliases []string
 	Tags    []types.Tag
-	LastUse keys.LastUse // without the last seconds; zero if no use is recorded
+	LastUse keys.LastUse // see AddLastUses; without the last seconds, and zero if no use is recorded
+
+	snapshot *keys.Snapshot
 }
 
 // FoundKeys are the keys that match a filter.
@@ -49,16 +51,12 @@ func (s *Service) FindKeys(ctx context.Context, call *operation.Call, f Filter) 
 	if len(all) == 0 {
 		return found, nil
 	}
-	aliases, err := s.aliasesByKey(ctx, call)
+	aliases, err := s.visibleAliases(ctx, call, all)
 	if err != nil {
 		return found, err
 	}
-	uses, err := s.Store.LastUses(ctx, call.Scope, all[0].ID, all[len(all)-1].ID)
-	if err != nil {
-		return found, exception.Internal("reading the last uses of keys", err)
-	}
 	words := strings.Fields(strings.ToLower(f.Text))
-	for _, k := range all {
+	for n, k := range all {
 		if k.Managed {
 			continue
 		}
@@ -68,8 +66,8 @@ func (s *Service) FindKeys(ctx context.Context, call *operation.Call, f Filter) 
 			found.Hidden++
 			continue
 		}
-		one := FoundKey{KeyMetadata: s.Records.Metadata(k), Aliases: aliases[k.ID]}
-		if err := s.addLabels(ctx, call, k, &one, uses[k.ID]); err != nil {
+		one := FoundKey{KeyMetadata: s.Records.Metadata(k), Aliases: aliases[n], snapshot: k}
+		if err := s.addTags(ctx, call, &one); err != nil {
 			return found, err
 		}
 		if f.matches(&one, words) {
@@ -79,49 +77,61 @@ func (s *Service) FindKeys(ctx context.Context, call *operation.Call, f Filter) 
 	return found, nil
 }
 
-// addLabels adds the tags and the last use of a key if the caller may read them.
-func (s *Service) addLabels(ctx context.Context, call *operation.Call, k *keys.Snapshot, to *FoundKey, last keys.LastUse) error {
-	if len(k.Tags) > 0 {
-		may, err := s.Access.May(ctx, call, "ListResourceTags", k)
-		if err != nil {
-			return err
-		}
-		if may {
-			to.Tags = k.Tags
-		}
+// addTags adds the tags of a key if the caller may read them.
+func (s *Service) addTags(ctx context.Context, call *operation.Call, to *FoundKey) error {
+	if len(to.snapshot.Tags) == 0 {
+		return nil
 	}
-	if last.Operation != "" && !last.Time.Before(k.Created) {
-		may, err := s.Access.May(ctx, call, "GetKeyLastUsage", k)
+
+	may, err := s.Access.May(ctx, call, "ListResourceTags", to.snapshot)
+	if may {
+		to.Tags = to.snapshot.Tags
+	}
+	return err
+}
+
+// usePage is the number of keys whose last uses are read at once.
+const usePage = 1000
+
+// AddLastUses adds the last uses that the caller may read. They are not cached, so callers first select
+// the keys that they need.
+func (s *Service) AddLastUses(ctx context.Context, call *operation.Call, found []FoundKey) error {
+	for page := range slices.Chunk(found, usePage) {
+		ids := operation.Each(page, func(k FoundKey) string { return k.snapshot.ID })
+		uses, err := s.Store.LastUses(ctx, call.Scope, ids)
 		if err != nil {
-			return err
+			return exception.Internal("reading the last uses of keys", err)
 		}
-		if may {
-			to.LastUse = last
+
+		for n := range page {
+			k := page[n].snapshot
+			last := uses[k.ID]
+			if last.Operation == "" || last.Time.Before(k.Created) {
+				continue
+			}
+
+			if may, err := s.Access.May(ctx, call, "GetKeyLastUsage", k); err != nil {
+				return err
+			} else if may {
+				page[n].LastUse = last
+			}
 		}
 	}
 	return nil
 }
 
-// aliasPage is the number of aliases that are read at once.
-const aliasPage = 1000
+// visibleAliases returns the names of each key's aliases, or none if the caller may not list aliases.
+func (s *Service) visibleAliases(ctx context.Context, call *operation.Call, all []*keys.Snapshot) ([][]string, error) {
+	names := make([][]string, len(all))
 
-// aliasesByKey returns the names of the aliases by the ID of their key, or none if the caller may not list aliases.
-func (s *Service) aliasesByKey(ctx context.Context, call *operation.Call) (map[string][]string, error) {
-	all := make(map[string][]string)
 	may, err := s.Access.May(ctx, call, "ListAliases", nil)
-	for after := ""; may && err == nil; {
-		var page []keys.Alias
-		page, err = s.Store.Aliases(ctx, call.Scope, "", after, aliasPage)
-		for _, a := range page {
-			all[a.KeyID] = append(all[a.KeyID], a.Name)
-			after = a.Name
-		}
-		may = len(page) == aliasPage
+	if may && err == nil {
+		names, err = s.Records.AliasesOfAll(ctx, all)
 	}
 	if err != nil {
 		return nil, exception.Internal("listing aliases", err)
 	}
-	return all, nil
+	return names, nil
 }
 
 // matches reports whether a key matches the filter. words is f.Text, split and in lower case.
@@ -212,5 +222,19 @@ func (o Order) Compare(a, b Place) int {
 
 // Sort sorts keys.
 func (o Order) Sort(all []FoundKey) {
-	slices.SortFunc(all, func(a, b FoundKey) int { return o.Compare(o.Place(&a), o.Place(&b)) })
+	type placed struct {
+		Place // computed once, because it may format a date
+		key   *FoundKey
+	}
+
+	unsorted := slices.Clone(all)
+	order := make([]placed, len(all))
+	for n := range unsorted {
+		order[n] = placed{o.Place(&unsorted[n]), &unsorted[n]}
+	}
+
+	slices.SortFunc(order, func(a, b placed) int { return o.Compare(a.Place, b.Place) })
+	for n, p := range order {
+		all[n] = *p.key
+	}
 }

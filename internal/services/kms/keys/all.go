@@ -95,3 +95,48 @@ func (s *Records) warm(ctx context.Context, scope arn.Scope, after string, ids [
 	}
 	return nil
 }
+
+// AliasesOfAll is AliasesOf for keys of one scope, in the order of their IDs. It omits corrupted aliases,
+// so the result is only for display.
+func (s *Records) AliasesOfAll(ctx context.Context, all []*Snapshot) ([][]string, error) {
+	names := make([][]string, len(all))
+
+	for first := 0; first < len(all); first += pageOfAll {
+		end := min(first+pageOfAll, len(all))
+		if err := s.fillAliases(ctx, all[first:end], names[first:end]); err != nil {
+			return nil, err
+		}
+	}
+	return names, nil
+}
+
+// fillAliases reads the aliases of a page of keys with one query, unless all are in the cache.
+func (s *Records) fillAliases(ctx context.Context, page []*Snapshot, names [][]string) error {
+	generations := make(map[int]uint64) // of the keys that the cache lacks
+	for n, k := range page {
+		cached, generation, ok := s.labels.Get(k.Ref())
+		if names[n] = cached; !ok {
+			generations[n] = generation
+		}
+	}
+	if len(generations) == 0 {
+		return nil
+	}
+
+	read, err := s.store.AliasesOfKeys(ctx, page[0].Scope, page[0].ID, page[len(page)-1].ID)
+	if fault.UnlessNoProof(err) != nil {
+		return err
+	}
+	complete := err == nil // policies are evaluated with the cache, and a Deny may name a corrupted alias
+
+	byKey := make(map[string][]string)
+	for _, a := range read {
+		byKey[a.KeyID] = append(byKey[a.KeyID], a.Name)
+	}
+	for n, generation := range generations {
+		if names[n] = byKey[page[n].ID]; complete {
+			s.labels.Put(page[n].Ref(), names[n], generation)
+		}
+	}
+	return nil
+}

@@ -70,9 +70,9 @@ type Store interface {
 	// AwaitUses waits until LastUse has all uses at this node. Uses before the returned time may be missing, because tracking
 	// began then, or because of a restore or a loss of events. The time is zero if no uses are missing.
 	AwaitUses(ctx context.Context) (knownSince time.Time, err error)
-	// LastUses returns the last uses of a scope's keys with IDs from first to last. It may lack uses of the last seconds.
+	// LastUses returns the last uses of some keys of a scope. It may lack uses of the last seconds.
 	// A LastUse without an operation has the time when its key returned from a backup.
-	LastUses(ctx context.Context, scope arn.Scope, first, last string) (map[string]LastUse, error)
+	LastUses(ctx context.Context, scope arn.Scope, ids []string) (map[string]LastUse, error)
 	// Discards returns up to limit records added by Tx.InsertDiscard, oldest first.
 	Discards(ctx context.Context, limit int) ([]*Key, error)
 	// Grant returns a grant of a key.
