@@ -7,7 +7,8 @@ import { Time, fromNow } from '../../kit/time.js'
 import { useRead } from '../../live.js'
 import { missingAction } from '../../problem.js'
 import { html, useState } from '../../vendor/preact.js'
-import { RestoreMaterial, restoresMaterial } from '../keystores/calls.js'
+import { restoresMaterial } from '../keystores/calls.js'
+import { RestoreMaterial } from '../keystores/repairdialogs.js'
 import { useHiddenState } from './unavailable.js'
 
 /** KeyNotice says why a key cannot be used, and what to do about it. @param {{ metadata: AWS.KeyMetadata }} props */

@@ -1,7 +1,6 @@
 // The calls with which the doctor repairs a key store.
 import { operation } from '../../aws/operation.js'
 import { services } from '../../aws/services.js'
-import { later } from '../../later.js'
 
 /**
  * operationsOf returns what a button can do for a step. There is nothing if one of its calls is not for an API of AWS, or if an earlier step must
@@ -26,9 +25,6 @@ export const isProcedure = ({ Command = '' }) => / key-store [a-z-]+ cks-/.test(
 /** restoresMaterial reports whether a step restores the material of KMS keys, and not the keys of a fork. @param {AWS.Step} step */
 export const restoresMaterial = ({ Calls = [] }) => Calls.length === 1 && Calls[0].Operation === 'RestoreKeys' && !Calls[0].Input.BackupId
 
-/** RestoreMaterial is the dialog of such a step. */
-export const RestoreMaterial = later(async () => (await import('./restore.js')).RestoreDialog)
-
 /** needsOnlyPassword reports whether the current kmsuser password would repair a key store. @param {AWS.Diagnosis} store */
 export function needsOnlyPassword({ ConnectionState, Findings }) {
   const faults = Findings.filter(({ Id, Link, Severity }) =>
@@ -36,6 +32,3 @@ export function needsOnlyPassword({ ConnectionState, Findings }) {
   const outOfService = ['FAILED', 'DISCONNECTED'].includes(ConnectionState)
   return outOfService && faults.length === 1 && faults[0].Id === 'invalid-credentials'
 }
-
-/** UpdatePassword is the dialog for such a key store. */
-export const UpdatePassword = later(async () => (await import('./password.js')).PasswordDialog)
