@@ -21,16 +21,8 @@ const formats = [
   { value: 'csv', text: 'CSV', hint: 'For programs. Spreadsheets change values such as 007 when they open it.' },
 ]
 
-/** DownloadInventory is a button that opens the dialog. */
-export function DownloadInventory() {
-  const [open, setOpen] = useState(false)
-  return html`
-    <${Button} onClick=${() => setOpen(true)}>Download inventory<//>
-    ${open && html`<${InventoryDialog} onClose=${() => setOpen(false)} />`}`
-}
-
 /** InventoryDialog stays open after the download if the file is incomplete. @param {{ onClose: () => void }} props */
-function InventoryDialog({ onClose }) {
+export function InventoryDialog({ onClose }) {
   const [format, setFormat] = useState('xlsx')
   const [all, setAll] = useState(false)
   const [access, setAccess] = useState(false)

@@ -1,14 +1,17 @@
 import { href } from '../../address.js'
+import { Button } from '../../kit/button.js'
 import { Notice } from '../../kit/notice.js'
 import { Table } from '../../kit/table.js'
+import { later } from '../../later.js'
 import { Problem, missingAction } from '../../problem.js'
 import { html, useState } from '../../vendor/preact.js'
 import { KeyActions } from './actions.js'
 import { useBackingKeys } from './backingkeys.js'
 import { backingKeyId, columnsOf, useStores } from './columns.js'
 import { MoreKeys, useFoundKeys } from './found.js'
-import { DownloadInventory } from './inventory.js'
 import { OwnKeys } from './own.js'
+
+const InventoryDialog = later(async () => (await import('./inventory.js')).InventoryDialog)
 
 /** Keys lists the customer managed keys of the Region. */
 export function Keys() {
@@ -29,4 +32,11 @@ export function Keys() {
     <${Table} title="Customer managed keys" id=${(/** @type {AWS.FoundKey} */ key) => key.KeyId} rows=${output?.Keys} columns=${columnsOf({ stores, backingKeys })}
       selected=${selected} onSelect=${setSelected} onView=${onView} actions=${html`<${DownloadInventory} /><${KeyActions} ids=${ids.filter(id => selected.has(id))} />${create}`}
       empty=${html`<p>A KMS key encrypts, signs or authenticates data. Its key material never leaves KMS or your HSMs.</p>${create}`} />`
+}
+
+function DownloadInventory() {
+  const [open, setOpen] = useState(false)
+  return html`
+    <${Button} onClick=${() => setOpen(true)}>Download inventory<//>
+    ${open && html`<${InventoryDialog} onClose=${() => setOpen(false)} />`}`
 }

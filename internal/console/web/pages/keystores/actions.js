@@ -1,15 +1,17 @@
 import { ActionDialog } from '../../action.js'
 import { operation } from '../../aws/operation.js'
 import { Menu } from '../../kit/menu.js'
+import { later } from '../../later.js'
 import { useRead } from '../../live.js'
 import { notify } from '../../notices.js'
 import { Problem } from '../../problem.js'
 import { html, useState } from '../../vendor/preact.js'
-import { EditKeyStore } from './edit.js'
 import { useKeysOf } from './keysof.js'
 import { KeyList, LostKeys } from './lostkeys.js'
-import { EditExternal } from './proxy.js'
 import { isExternal } from './state.js'
+
+const EditKeyStore = later(async () => (await import('./edit.js')).EditKeyStore)
+const EditExternal = later(async () => (await import('./proxy.js')).EditExternal)
 
 const disconnectFirst = 'Disconnect it first.'
 const wait = 'Wait for the current operation to finish.'
