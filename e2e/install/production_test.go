@@ -38,7 +38,7 @@ func TestProduction(t *testing.T) {
 	out := setup.finish()
 	t.Log(out)
 	keywardtest.WantTexts(t, out, "verified it with the recovery passphrase", "['kms.example.com:4766']")
-	keywardtest.WantTexts(t, out, "AWS_DEFAULT_REGION=us-east-1") // boto3 and version 1 of the AWS CLI need it
+	keywardtest.WantTexts(t, out, "AWS_DEFAULT_REGION='us-east-1'") // boto3 and version 1 of the AWS CLI need it
 	if strings.Contains(out+first.sh("journalctl"), paper) {
 		t.Error("the passphrase was printed or logged")
 	}
