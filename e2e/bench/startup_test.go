@@ -3,10 +3,12 @@
 package bench
 
 import (
-	"net/http"
+	"bufio"
+	"context"
 	"os"
 	"os/exec"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -34,12 +36,12 @@ func BenchmarkStartup(b *testing.B) {
 		var references []*side
 		if program, err := exec.LookPath("vault"); err == nil {
 			references = append(references, startSide("Vault", program, func(program string) time.Duration {
-				return untilReady(b, "/v1/sys/health", program, "server", "-dev", "-dev-no-store-token", "-dev-listen-address")
+				return untilReady(b, "Root Token:", program, "server", "-dev", "-dev-no-store-token", "-dev-listen-address")
 			}))
 		}
 
 		compare(b, sides(references, func(program string) time.Duration {
-			return untilReady(b, "/readyz", program, "dev", "--listen")
+			return untilReady(b, "keyward is ready", program, "dev", "--listen")
 		})...)
 	})
 
@@ -65,22 +67,24 @@ func startSide(name, program string, run func(program string) time.Duration) *si
 	}}
 }
 
-// untilReady starts a server, whose last argument is its address, and times it until a path succeeds.
-func untilReady(b *testing.B, path, program string, args ...string) time.Duration {
-	address := acmetest.FreeAddress(b)
-	server := exec.CommandContext(b.Context(), program, slices.Concat(args, []string{address})...)
+// untilReady starts a server, whose last argument is its address, and times it until it prints a text.
+func untilReady(b *testing.B, text, program string, args ...string) time.Duration {
+	ctx, cancel := context.WithTimeout(b.Context(), time.Minute)
+	defer cancel()
+
+	server := exec.CommandContext(ctx, program, slices.Concat(args, []string{acmetest.FreeAddress(b)})...)
 	server.Env = append(os.Environ(), "HOME="+b.TempDir())
+	lines := bufio.NewScanner(must.Get(server.StdoutPipe()))
 
 	began := time.Now()
 	must.Do(b, server.Start())
 	defer func() {
-		must.Do(b, server.Process.Signal(syscall.SIGTERM))
-		_ = server.Wait() // only the start is of interest
+		_ = server.Process.Signal(syscall.SIGTERM) // only the start is of interest
+		_ = server.Wait()
 	}()
 
-	for ; time.Since(began) < time.Minute; time.Sleep(2 * time.Millisecond) {
-		response, err := http.Get("http://" + address + path)
-		if err == nil && response.Body.Close() == nil && response.StatusCode == http.StatusOK {
+	for lines.Scan() {
+		if strings.Contains(lines.Text(), text) {
 			return time.Since(began)
 		}
 	}

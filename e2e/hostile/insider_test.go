@@ -18,6 +18,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -92,6 +93,10 @@ func (i insider) calls(size int) []call {
 		inJSON("cloudhsm", "BaldrApiService.PutResourcePolicy", members{"ResourceArn": text, "Policy": policy}),
 		inJSON("cloudtrail", "CloudTrail_20131101.LookupEvents", members{"NextToken": text}),
 		inJSON("keyward", checkPolicy, members{"PolicyType": "KEY_POLICY", "KeyId": i.KeyID, "PolicyDocument": policy}),
+		inJSON("keyward", "Keyward.RehearseIamCalls", members{
+			"Calls":  slices.Repeat([]members{{"Operation": "CreateUser", "Input": `{"UserName":"a"}`}}, 200),
+			"KeyIds": slices.Repeat([]string{strings.Repeat("a", 900)}, 1000),
+		}),
 		inForm("iam", "2010-05-08", "PutUserPolicy", "UserName=nobody&PolicyName=a&PolicyDocument="+url.QueryEscape(policy)),
 		inForm("iam", "2010-05-08", "CreateRole", "RoleName=a&AssumeRolePolicyDocument="+url.QueryEscape(policy)),
 		inForm("sts", "2011-06-15", "AssumeRole", "RoleArn=arn:aws:iam::111122223333:role/a&RoleSessionName=aa&Policy="+url.QueryEscape(policy)),

@@ -25,6 +25,7 @@ import (
 	"keyward/internal/api/operatorclient"
 	"keyward/internal/api/xks"
 	"keyward/internal/base/arn"
+	"keyward/internal/base/quota"
 	"keyward/internal/diagnosis"
 	"keyward/internal/hsm/addressbook"
 	"keyward/internal/hsm/hsmclient"
@@ -115,6 +116,8 @@ type PeopleService struct {
 	ReopenAccount func(ctx context.Context, c *operation.Call, account string) error
 	// reviews lets one review run at a time, because each can keep a processor busy for seconds.
 	reviews fair.Queue
+	// rehearsals are charged at rehearsalRate.
+	rehearsals *quota.Buckets[operation.Owner]
 }
 
 // TrailService has the operations on events.
@@ -298,6 +301,7 @@ type Clock interface {
 
 // API connects the groups and returns their operations, which may be used concurrently.
 func API(g *Groups) operation.Service {
+	g.People.rehearsals = quota.NewBuckets[operation.Owner](maxRehearsers)
 	c := &g.Common
 	g.Keys.Common, g.HSMs.Common, g.People.Common, g.Trail.Common, g.Installation.Common, g.Doctor.Common = c, c, c, c, c, c
 	g.Installation.hsms, g.Doctor.groups = &g.HSMs, g

@@ -4,8 +4,11 @@ import (
 	"context"
 	"encoding/json"
 	"strings"
+	"time"
 
 	"keyward/internal/api/operation"
+	"keyward/internal/base/fault"
+	"keyward/internal/base/quota"
 	"keyward/internal/services/identity/iam"
 )
 
@@ -25,10 +28,19 @@ type AllowedOnKey struct {
 	Allowed []string
 }
 
+// rehearsalRate counts the steps and keys of a user or role. A rehearsal occupies the database for all of
+// its steps, and even permission for one's own access keys is enough to start one.
+var rehearsalRate = quota.Rate{PerSecond: 100, Burst: 2000}
+
+const maxRehearsers = 20_000
+
 // rehearseIamCalls reveals only what the caller could find out by making the calls.
 func (s *PeopleService) rehearseIamCalls(
 	ctx context.Context, c *operation.Call, in *RehearseIamCallsInput,
 ) (*RehearseIamCallsOutput, error) {
+	if !s.rehearsals.Take(operation.OwnerOf(&c.Caller), len(in.Calls)+len(in.KeyIds), rehearsalRate, time.Now()) {
+		return nil, fault.New("ThrottlingException", "Rate exceeded")
+	}
 	c.Event.Request.Add("calls", operation.Each(in.Calls, describeStep))
 
 	created, err := iam.Rehearse(ctx, s.Identity, c, in.Calls)

@@ -20,11 +20,12 @@ import (
 
 // handlerChecks describes the permissions that handlers check themselves, which their rows do not show.
 var handlerChecks = map[string]string{
-	"AcceptExternalKey":  "Also needs `kms:DescribeKey` on the key.",
-	"AcceptHsmLoss":      "Callers with the installation-wide permission can specify the HSMs of all accounts.",
-	"CheckKeyMaterial":   "Also needs `kms:DescribeKey` on the key.",
-	"CheckPolicy":        "Reports nonexistent principals and lockouts only to callers with `kms:PutKeyPolicy` on the key, or `kms:CreateKey` for a new key.",
-	"RehearseIamCalls":   "Needs the permissions of each IAM call that it rehearses.",
+	"AcceptExternalKey": "Also needs `kms:DescribeKey` on the key.",
+	"AcceptHsmLoss":     "Callers with the installation-wide permission can specify the HSMs of all accounts.",
+	"CheckKeyMaterial":  "Also needs `kms:DescribeKey` on the key.",
+	"CheckPolicy":       "Reports nonexistent principals and lockouts only to callers with `kms:PutKeyPolicy` on the key, or `kms:CreateKey` for a new key.",
+	"RehearseIamCalls": "Needs the permissions of each IAM call that it rehearses. " +
+		"A user or role can rehearse 2,000 calls and keys at once, and then 100 per second.",
 	"CompareKeyMaterial": "Names only keys that the caller may describe.",
 	"FindKeyMaterial":    "Names only keys that the caller may describe.",
 	"TestKeyStore":       "Names only keys that the caller may describe.",

@@ -96,3 +96,30 @@ func TestRehearsedAccessToKeys(t *testing.T) {
 		t.Errorf("got %+v", out)
 	}
 }
+
+// Anybody who may manage their own access keys can start a rehearsal.
+func TestLargestRehearsalsAreThrottled(t *testing.T) {
+	s := newLockSite(t)
+	admin := s.adminConfig()
+
+	_, colleague := s.createUser(admin, "colleague")
+	s.putUserPolicy(admin, "colleague", `{"Effect":"Allow","Action":"iam:UpdateAccessKey","Resource":"*"}`)
+	id := must.Value(colleague.Credentials.Retrieve(t.Context()))(t).AccessKeyID
+
+	step := iamStep("UpdateAccessKey", "UserName", "colleague", "AccessKeyId", id, "Status", "Active")
+	in := &operator.RehearseIamCallsInput{Calls: slices.Repeat([]iamservice.Step{step}, 200), KeyIds: slices.Repeat([]string{"a"}, 1000)}
+	rehearse := func(as aws.Config) error {
+		as.Retryer = func() aws.Retryer { return aws.NopRetryer{} }
+		return operatorclient.New(as).Call(t.Context(), "RehearseIamCalls", in, &operator.RehearseIamCallsOutput{})
+	}
+
+	must.Do(t, rehearse(colleague))
+	var err error
+	for n := 0; n < 20 && err == nil; n++ {
+		err = rehearse(colleague)
+	}
+	if failure, ok := errors.AsType[smithy.APIError](err); !ok || failure.ErrorCode() != "ThrottlingException" {
+		t.Errorf("got %v, want throttling", err)
+	}
+	must.Do(t, rehearse(admin))
+}

@@ -1,4 +1,5 @@
 import { operation } from '../../aws/operation.js'
+import { policyOf } from '../application/policy.js'
 import { on } from './policyowner.js'
 
 /** @typedef {'use' | 'read' | 'administer'} Task */
@@ -52,9 +53,6 @@ export function permissionsFor(name, task, account, keys, suffix) {
 
 /** canUse reports whether the actions that somebody may perform on a key include a cryptographic one. @param {string[]} allowed */
 export const canUse = allowed => allowed.some(action => cryptography.includes(action))
-
-/** @param {...object} Statement */
-const policyOf = (...Statement) => JSON.stringify({ Version: '2012-10-17', Statement })
 
 /** @param {string} Sid @param {string[]} Action @param {string | string[]} Resource */
 const allow = (Sid, Action, Resource) => ({ Sid, Effect: 'Allow', Action, Resource })
