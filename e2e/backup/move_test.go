@@ -171,7 +171,9 @@ func exists(path string) bool {
 // change.
 func (b backups) compareRows(later string) {
 	b.t.Helper()
-	b.i.Shell(b.dir, `keyward admin restore original.kwb --data first --passphrase-file passphrase
+
+	// The move to nodes has disconnected the key store, which the original may reconnect.
+	b.i.Shell(b.dir, `keyward admin restore original.kwb --data first --passphrase-file passphrase --allow-revoked-access
 		keyward admin restore "`+later+`" --data last --seal-key nodes.key`, "")
 	changed := []string{
 		"audit_batch", "audit_packed", "trail_segment", "trail_term", "trail_file", "sqlite_sequence", "kms_last_usage", "kms_key_use", "trail_minute", // events

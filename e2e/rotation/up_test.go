@@ -107,7 +107,8 @@ aws cloudtrail lookup-events --lookup-attributes AttributeKey=EventSource,Attrib
 	if len(shares) <= len(oldShares) || !strings.HasSuffix(string(shares), string(oldShares)) {
 		t.Error("new backups of clusters have the old key, or the old key is gone")
 	}
-	decrypts(keywardtest.Start(t, keywardtest.Options{Data: filepath.Join(dir, "restored")}))
+	seal := []string{"--seal-key", filepath.Join(dir, "restored.key")}
+	decrypts(keywardtest.Start(t, keywardtest.Options{Data: filepath.Join(dir, "restored"), Args: seal}))
 }
 
 // TestOlderFiles starts with a root.key that is older than the database, and then with a database that is older than root.key.
