@@ -145,11 +145,11 @@ func newScheme(k hsmproto.Key, how mechanism, m *ck.Mechanism) (*scheme, error) 
 		}
 		s.length, s.limit = size, size
 	case k.Type == hsmproto.TypeEC:
-		public, err := ecc.ParsePublic(k.Public)
+		size, err := ecc.SignatureSize(k.Public)
 		if err != nil {
 			return nil, ck.CKR_KEY_TYPE_INCONSISTENT
 		}
-		s.length, s.limit = len(public.Point())-1, crypto.SHA512.Size()
+		s.length, s.limit = size, crypto.SHA512.Size()
 	case k.Type == hsmproto.TypeEd25519:
 		s.length, s.limit = ed25519.SignatureSize, hsmproto.MaxEd25519Data
 	case k.Type == hsmproto.TypeMLDSA:
