@@ -155,8 +155,6 @@ func compareSignatures(c *comparison) {
 	edwards := c.key(kms.CreateKeyInput{KeySpec: types.KeySpecEccNistEdwards25519, KeyUsage: types.KeyUsageTypeSignVerify})
 	c.same("a digest for Ed25519", sign(edwards, 64, types.MessageTypeDigest, types.SigningAlgorithmSpecEd25519Sha512),
 		"400 ValidationException: Message type DIGEST is incompatible with algorithm ED25519_SHA_512.")
-	c.same("a message for Ed25519ph", sign(edwards, 64, raw, types.SigningAlgorithmSpecEd25519PhSha512),
-		"400 ValidationException: Message type RAW is incompatible with algorithm ED25519_PH_SHA_512.")
 	compareMACs(c, symmetric)
 }
 

@@ -9,7 +9,6 @@ import (
 	"crypto/rsa"
 	"crypto/sha256"
 	"crypto/sha3"
-	"crypto/sha512"
 	"crypto/x509"
 	"encoding/asn1"
 	"slices"
@@ -253,8 +252,7 @@ func verifies(t testing.TB, spec types.KeySpec, algorithm string, public, messag
 		if algorithm == "ED25519_SHA_512" {
 			return ed25519.Verify(key, message, signature)
 		}
-		twice := sha512.Sum512(hashed) // AWS hashes the digest again
-		return ed25519.VerifyWithOptions(key, twice[:], signature, &ed25519.Options{Hash: crypto.SHA512}) == nil
+		return ed25519.VerifyWithOptions(key, hashed, signature, &ed25519.Options{Hash: crypto.SHA512}) == nil
 	default:
 		t.Fatalf("%T", key)
 		return false
@@ -312,7 +310,7 @@ func forms(algorithm string, message []byte) []form {
 	case "ED25519_SHA_512", "ML_DSA_SHAKE_256":
 		return []form{raw, {"", message}}
 	case "ED25519_PH_SHA_512":
-		return []form{hashed}
+		return []form{raw, {"", message}, {"PRE_HASH", hashed.message}}
 	default:
 		return []form{raw, {"", message}, hashed}
 	}
@@ -367,8 +365,10 @@ func TestInvalidMessages(t *testing.T) {
 		{rsa, "RSASSA_PKCS1_V1_5_SHA_512", "DIGEST", hash[:], "ValidationException", "Digest is invalid length for algorithm RSASSA_PKCS1_V1_5_SHA_512."},
 		{rsa, "ECDSA_SHA_256", "RAW", hash[:], "InvalidKeyUsageException", "Algorithm ECDSA_SHA_256 is incompatible with key spec RSA_2048."},
 		{ed, "ED25519_SHA_512", "DIGEST", make([]byte, 64), "ValidationException", "Message type DIGEST is incompatible with algorithm ED25519_SHA_512."},
-		{ed, "ED25519_PH_SHA_512", "RAW", hash[:], "ValidationException", "Message type RAW is incompatible with algorithm ED25519_PH_SHA_512."},
-		{ed, "ED25519_PH_SHA_512", "", hash[:], "ValidationException", "Message type RAW is incompatible with algorithm ED25519_PH_SHA_512."},
+		{ed, "ED25519_SHA_512", "PRE_HASH", make([]byte, 64), "ValidationException", "Message type PRE_HASH is incompatible with algorithm ED25519_SHA_512."},
+		{ecc, "ECDSA_SHA_256", "PRE_HASH", hash[:], "ValidationException", "Message type PRE_HASH is incompatible with key spec ECC_NIST_P256."},
+		{mldsa, "ML_DSA_SHAKE_256", "PRE_HASH", make([]byte, 64), "ValidationException", "Message type PRE_HASH is incompatible with key spec ML_DSA_44."},
+		{ed, "ED25519_PH_SHA_512", "PRE_HASH", hash[:], "ValidationException", "Digest is invalid length for algorithm ED25519_PH_SHA_512."},
 		{ed, "ED25519_PH_SHA_512", "DIGEST", hash[:], "ValidationException", "Digest is invalid length for algorithm ED25519_PH_SHA_512."},
 		{mldsa, "ML_DSA_SHAKE_256", "DIGEST", make([]byte, 64), "ValidationException", "Message type DIGEST is incompatible with key spec ML_DSA_44."},
 		{mldsa, "ML_DSA_SHAKE_256", "EXTERNAL_MU", make([]byte, 63), "ValidationException", "Digest is invalid length for algorithm ML_DSA_SHAKE_256."},

@@ -6,13 +6,16 @@ import (
 	"crypto/mlkem"
 	"crypto/x509"
 	"encoding/asn1"
+	"strings"
 	"testing"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	awskms "github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+	"github.com/cloudflare/circl/sign/schemes"
 	"github.com/decred/dcrd/dcrec/secp256k1/v4"
 
+	"keyward/internal/keywardtest/must"
 	"keyward/internal/services/kms"
 )
 
@@ -49,6 +52,12 @@ func belongTogether(t testing.TB, spec types.DataKeyPairSpec, private, public []
 		return bytes.Equal(secp256k1Point(t, private), point)
 	case types.DataKeyPairSpecMlKem512, types.DataKeyPairSpecMlKem768, types.DataKeyPairSpecMlKem1024:
 		return kemBelongsTogether(t, spec, private, public)
+	case types.DataKeyPairSpecMlDsa44, types.DataKeyPairSpecMlDsa65, types.DataKeyPairSpecMlDsa87:
+		// RFC 9881's seed format has 54 bytes, and ends with the seed.
+		scheme := schemes.ByName(strings.ReplaceAll(string(spec), "_", "-"))
+		derived, _ := scheme.DeriveKey(private[len(private)-scheme.SeedSize():])
+		_, bits := spki(t, public)
+		return len(private) == 54 && bytes.Equal(must.Get(derived.MarshalBinary()), bits)
 	}
 	key, err := x509.ParsePKCS8PrivateKey(private)
 	if err != nil {

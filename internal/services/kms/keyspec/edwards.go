@@ -52,18 +52,24 @@ func (k *edwardsKey) verify(algorithm types.SigningAlgorithmSpec, as types.Messa
 	return ed25519.VerifyWithOptions(public, message, signature, options) == nil, nil
 }
 
-// edwardsMessage returns the message to sign. For Ed25519ph, AWS hashes the digest from the caller again (AWS KMS API
-// Reference, Sign, MessageType).
+// edwardsMessage returns the message to sign. For Ed25519ph, AWS hashes a DIGEST again, and only a
+// PRE_HASH is signed as it is (AWS KMS API Reference, Sign, MessageType).
 func edwardsMessage(algorithm types.SigningAlgorithmSpec, as types.MessageType, message []byte) ([]byte, *ed25519.Options, error) {
+	pure := algorithm == types.SigningAlgorithmSpecEd25519Sha512
+	if !pure && algorithm != types.SigningAlgorithmSpecEd25519PhSha512 {
+		return nil, nil, ErrAlgorithm
+	}
+
+	isHash := !pure && len(message) == sha512.Size
 	switch {
-	case algorithm == types.SigningAlgorithmSpecEd25519Sha512 && as == types.MessageTypeRaw:
+	case as == types.MessageTypeRaw && pure:
 		return message, &ed25519.Options{}, nil
-	case algorithm == types.SigningAlgorithmSpecEd25519PhSha512 && as == types.MessageTypeDigest && len(message) == sha512.Size:
+	case as == types.MessageTypeRaw, as == types.MessageTypeDigest && isHash:
 		sum := sha512.Sum512(message)
 		return sum[:], &ed25519.Options{Hash: crypto.SHA512}, nil
-	case algorithm == types.SigningAlgorithmSpecEd25519Sha512 || algorithm == types.SigningAlgorithmSpecEd25519PhSha512:
-		return nil, nil, ErrMessage
+	case as == types.MessageTypePreHash && isHash:
+		return message, &ed25519.Options{Hash: crypto.SHA512}, nil
 	default:
-		return nil, nil, ErrAlgorithm
+		return nil, nil, ErrMessage
 	}
 }

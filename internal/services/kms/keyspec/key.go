@@ -94,8 +94,8 @@ func (k *Key) Material() (secret.Bytes, error) {
 // PublicKey returns the public key as DER-encoded SubjectPublicKeyInfo, or nil for symmetric keys.
 func (k *Key) PublicKey() ([]byte, error) { return k.impl.public() }
 
-// Sign signs a message. It hashes messages of type RAW, but not messages of type DIGEST and EXTERNAL_MU, which the
-// caller has hashed. PSS salts have the length of the hash. ECDSA signatures are DER-encoded.
+// Sign signs a message. It hashes messages of type RAW. The caller has hashed those of the other
+// types. PSS salts have the length of the hash. ECDSA signatures are DER-encoded.
 func (k *Key) Sign(algorithm types.SigningAlgorithmSpec, as types.MessageType, message []byte) ([]byte, error) {
 	if h, ok := k.impl.(signer); ok {
 		return h.sign(algorithm, as, message)

@@ -226,6 +226,19 @@ func edwardsTrials(t *testing.T, k *keyspec.Key) []trial {
 			valid, err2 := k.Verify(ph, types.MessageTypeDigest, digest[:], ed25519.SignPh(private, digest[:], ""))
 			return err == nil && err2 == nil && valid && ed25519.VerifyPh(public, digest[:], signature, "")
 		},
+		func(_ *testing.T, random *mathrand.Rand) bool { // Ed25519ph is deterministic
+			message := text(random, 4096)
+			digest, theirs := sha512.Sum512(message), ed25519.SignPh(private, message, "")
+
+			for as, given := range map[types.MessageType][]byte{"RAW": message, "PRE_HASH": digest[:]} {
+				ours, err := k.Sign(ph, as, given)
+				valid, err2 := k.Verify(ph, as, given, theirs)
+				if err != nil || err2 != nil || !valid || !bytes.Equal(ours, theirs) {
+					return false
+				}
+			}
+			return true
+		},
 	}
 }
 

@@ -89,17 +89,18 @@ func checkMessage(spec types.KeySpec, algorithm types.SigningAlgorithmSpec, mess
 	return nil
 }
 
-// takes reports whether an algorithm supports a message type. Ed25519ph expects a digest and hashes it again.
+// takes reports whether an algorithm supports a message type.
 func takes(algorithm types.SigningAlgorithmSpec, message types.MessageType) bool {
-	switch algorithm {
-	case types.SigningAlgorithmSpecEd25519Sha512:
-		return message == types.MessageTypeRaw
-	case types.SigningAlgorithmSpecEd25519PhSha512:
-		return message == types.MessageTypeDigest
-	case types.SigningAlgorithmSpecMlDsaShake256:
-		return message != types.MessageTypeDigest
+	switch message {
+	case types.MessageTypePreHash:
+		return algorithm == types.SigningAlgorithmSpecEd25519PhSha512
+	case types.MessageTypeExternalMu:
+		return algorithm == types.SigningAlgorithmSpecMlDsaShake256
+	case types.MessageTypeDigest:
+		return algorithm != types.SigningAlgorithmSpecEd25519Sha512 &&
+			algorithm != types.SigningAlgorithmSpecMlDsaShake256
 	default:
-		return message != types.MessageTypeExternalMu
+		return true
 	}
 }
 
