@@ -1,6 +1,7 @@
 package devrun
 
 import (
+	"reflect"
 	"slices"
 	"strings"
 
@@ -93,11 +94,9 @@ func requestTexts(e *audit.Event, names ...string) []string {
 			continue
 		}
 
-		switch value := member.Value.(type) {
-		case string:
-			texts = append(texts, value)
-		case *string:
-			texts = append(texts, *value)
+		// Enumerations have their own string types.
+		if value := reflect.Indirect(reflect.ValueOf(member.Value)); value.Kind() == reflect.String {
+			texts = append(texts, value.String())
 		}
 	}
 	return texts

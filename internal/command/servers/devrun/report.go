@@ -106,6 +106,9 @@ func (r *Requests) groups() []group {
 	return []group{
 		r.missingKeys(missing),
 		r.misplacedKeys(misplaced),
+		{"Keys of the wrong type", r.run.wrongKinds, []string{
+			"Set spec and usage in the --seed file, or KeySpec and KeyUsage in CreateKey.",
+		}},
 		{"Ciphertexts from another emulator, from AWS or from an earlier run", r.run.ciphertexts, []string{
 			"Encrypt them again. To keep them valid, use a key that has \"material\" in a --seed file.",
 		}},
@@ -114,10 +117,7 @@ func (r *Requests) groups() []group {
 			"  MOTO_ACCOUNT_ID=" + r.home.Account + " moto_server -p 5001",
 			"Then add: --forward http://127.0.0.1:5001",
 		}},
-		{"Keys that only the emulator has, for example from a CloudFormation stack", r.run.stackKeys, []string{
-			"keyward copies such a key only with its own policy. A user or role in that policy must exist in",
-			"keyward's IAM, so create it with the IAM API or a --seed file, even if the stack has it too.",
-		}},
+		{"Keys that only the emulator has, for example from a CloudFormation stack", r.run.stackKeys, nil},
 		{"Requests that the emulator rejected, because it may lack keyward's roles and keys", r.run.unshared, []string{
 			"IAM and KMS requests go only to keyward. Create the role at the emulator's own address too.",
 			"Define a key that both servers need in a CloudFormation stack.",
@@ -134,6 +134,7 @@ func (r *Requests) groups() []group {
 			"To mock KMS too, set AWS_IGNORE_CONFIGURED_ENDPOINT_URLS=true during the mocked tests.",
 		}},
 		{"Rejected requests", r.run.rejected, nil},
+		{"Other KMS requests", r.run.remaining, nil},
 	}
 }
 
@@ -149,11 +150,14 @@ func (r *Requests) missingKeys(missing tally[keyReference]) group {
 
 	var entries []string
 	for _, key := range missing.newest(maxSeeded) {
-		switch name := key.value.name; {
+		name := key.value.name
+		fields := bestNeed(r.run.needs, name).seedLines()
+
+		switch {
 		case keys.WellFormed(name):
-			entries = append(entries, "    - id: "+name)
+			entries = append(entries, seedEntry("id: "+name, fields))
 		case seedableAlias.MatchString(name):
-			entries = append(entries, "    - aliases: ["+name+"]")
+			entries = append(entries, seedEntry("aliases: ["+name+"]", fields))
 		}
 	}
 	if entries == nil {
@@ -167,8 +171,13 @@ func (r *Requests) missingKeys(missing tally[keyReference]) group {
 		"Run your init script first, with aws in place of awslocal.",
 		"Or add " + terminal.Command(flags...) + " with this file:",
 		"  keys: # omit those that must not exist; asymmetric and HMAC keys need spec and usage",
-	}, slices.Compact(entries))
+	}, strings.Split(strings.Join(slices.Compact(entries), "\n"), "\n"))
 	return g
+}
+
+// seedEntry returns the lines of a key in the suggested seed file.
+func seedEntry(name string, fields []string) string {
+	return strings.Join(append([]string{"    - " + name}, fields...), "\n      ")
 }
 
 // misplacedKeys explains keys that exist, but not where the tests have looked.

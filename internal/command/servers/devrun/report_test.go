@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+
 	"keyward/internal/api/audit"
 	"keyward/internal/api/policy"
 	"keyward/internal/api/wire"
@@ -47,6 +49,17 @@ func denied(name string) wire.Outcome {
 	return kmsCall(home, "keyId", name, fault.New("AccessDeniedException", ""))
 }
 
+// failedUse is a failed request for alias/k.
+func failedUse(operation, code string, members ...audit.Member) wire.Outcome {
+	o := kmsCall(home, "keyId", "alias/k", fault.New(code, ""))
+	o.Event.Name, o.Event.Request = operation, append(o.Event.Request, members...)
+	return o
+}
+
+func signing(algorithm types.SigningAlgorithmSpec) audit.Member {
+	return audit.Member{Name: "signingAlgorithm", Value: algorithm}
+}
+
 func createAlias(name string) wire.Outcome { return kmsCall(home, "aliasName", name, nil) }
 
 var success = createAlias("alias/other")
@@ -71,8 +84,54 @@ func TestReportOfFailure(t *testing.T) {
 	}{
 		"unrelated failure": {outcomes: []wire.Outcome{{}}},
 		"created later":     {outcomes: []wire.Outcome{notFound(home, "alias/a"), createAlias("alias/a")}},
-		"deleted":           {outcomes: []wire.Outcome{notFound(home, "alias/seeded")}},
-		"AWS managed":       {outcomes: []wire.Outcome{notFound(home, "alias/aws/s3")}},
+		"dry run":           {outcomes: []wire.Outcome{failedUse("Sign", "DryRunOperationException")}},
+
+		"deleted": {
+			outcomes: []wire.Outcome{notFound(home, "alias/seeded")},
+			want:     []string{"1× Decrypt alias/seeded: NotFoundException"},
+			omitted:  "--seed",
+		},
+		"AWS managed": {
+			outcomes: []wire.Outcome{notFound(home, "alias/aws/s3")},
+			want:     []string{"1× Decrypt alias/aws/s3: NotFoundException"},
+			omitted:  "--seed",
+		},
+		"missing key pair": {
+			outcomes: []wire.Outcome{failedUse("GetPublicKey", "NotFoundException")},
+			want:     []string{"- aliases: [alias/k]\n        spec: ECC_NIST_P256 #", "\n        usage: SIGN_VERIFY\n"},
+		},
+		"an algorithm beats a guess": {
+			outcomes: []wire.Outcome{
+				failedUse("Sign", "NotFoundException", signing("RSASSA_PSS_SHA_256")),
+				failedUse("GetPublicKey", "NotFoundException"),
+				failedUse("DescribeKey", "NotFoundException"),
+			},
+			want:    []string{"spec: RSA_2048 # or RSA_3072, RSA_4096\n", "usage: SIGN_VERIFY"},
+			omitted: "ECC",
+		},
+		"missing symmetric key": {
+			outcomes: []wire.Outcome{failedUse("GenerateDataKey", "NotFoundException")},
+			want:     []string{"- aliases: [alias/k]"},
+			omitted:  "spec:",
+		},
+		"wrong type": {
+			outcomes: []wire.Outcome{
+				failedUse("GetPublicKey", "UnsupportedOperationException"),
+				failedUse("Sign", "InvalidKeyUsageException", signing("ECDSA_SHA_384")),
+				failedUse("GenerateMac", "InvalidKeyUsageException",
+					audit.Member{Name: "macAlgorithm", Value: types.MacAlgorithmSpecHmacSha256}),
+			},
+			want: []string{
+				"GetPublicKey alias/k: UnsupportedOperationException; needs spec ECC_NIST_P256",
+				"Sign alias/k: InvalidKeyUsageException; needs spec ECC_NIST_P384 and usage SIGN_VERIFY\n",
+				"needs spec HMAC_256 and usage GENERATE_VERIFY_MAC",
+			},
+		},
+		"any other failure": {
+			outcomes: []wire.Outcome{failedUse("Sign", "DisabledException", signing("ECDSA_SHA_384"))},
+			want:     []string{"1× Sign alias/k: DisabledException"},
+			omitted:  "needs",
+		},
 
 		"missing": {
 			outcomes: []wire.Outcome{notFound(home, "alias/a"), notFound(home, keyID), notFound(home, "alias/a")},

@@ -2,6 +2,7 @@ package devrun
 
 import (
 	"errors"
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -32,6 +33,9 @@ type run struct {
 	usedKMS  bool // successfully
 
 	keys        tally[keyReference]
+	needs       tally[namedNeed] // of the requests in keys
+	wrongKinds  tally[string]
+	remaining   tally[string] // KMS failures without a known remedy
 	ciphertexts tally[string] // by operation
 	mocked      tally[string] // by service
 	unserved    tally[string]
@@ -84,6 +88,9 @@ func (r *Requests) Add(o wire.Outcome) {
 	case len(absent) > 0:
 		for _, reference := range absent {
 			r.run.keys.add(reference)
+			if need := needOf(o.Event); need != (keyNeed{}) {
+				r.run.needs.add(namedNeed{reference.name, need})
+			}
 		}
 	case errors.Is(o.Err, keys.ErrBlob) || errors.Is(o.Err, keys.ErrMark):
 		r.run.ciphertexts.add(o.Event.Name)
@@ -93,6 +100,30 @@ func (r *Requests) Add(o wire.Outcome) {
 		r.run.unserved.add(o.Unserved)
 	case o.Rejection != "":
 		r.run.rejected.add(o.Rejection)
+	case o.Err != nil && o.Event != nil && o.Event.Source == kmsSource:
+		r.run.addKMSFailure(o)
+	}
+}
+
+// addKMSFailure records a failed KMS request that belongs to no other group.
+func (r *run) addKMSFailure(o wire.Outcome) {
+	f, ok := fault.As(o.Err)
+	if !ok {
+		f = &fault.Error{Code: "KMSInternalException"}
+	}
+	request := strings.Join(append([]string{o.Event.Name}, requestTexts(o.Event, keyMembers...)...), " ")
+
+	wrongKind := f.Code == "InvalidKeyUsageException" ||
+		f.Code == "UnsupportedOperationException" && o.Event.Name == "GetPublicKey"
+
+	switch need := needOf(o.Event); {
+	case f.Code == "DryRunOperationException": // the request would have succeeded
+	case wrongKind && need != keyNeed{}:
+		r.wrongKinds.add(fmt.Sprintf("%.300s: %s; needs %s", request, f.Code, need))
+	case f.Message == "":
+		r.remaining.add(fmt.Sprintf("%.300s: %s", request, f.Code))
+	default:
+		r.remaining.add(fmt.Sprintf("%.300s: %s: %.300s", request, f.Code, f.Message))
 	}
 }
 
