@@ -19,6 +19,16 @@ var resetPaths = []string{
 	"/_floci/state/reset", "/_floci/state/nuke", "/_localstack/state/nuke",
 }
 
+// isReset reports whether a request would delete all resources of the emulator.
+func isReset(r *http.Request) bool {
+	name := path.Clean(r.URL.Path)
+	if name == "/state/reset" || name == "/state/nuke" {
+		// floci's short forms could name an object in S3, but a POST to an object has a query.
+		return r.Method == http.MethodPost && r.URL.RawQuery == ""
+	}
+	return slices.Contains(resetPaths, name)
+}
+
 var (
 	errWebsite = &fault.Error{
 		Code:   "AccessDenied",
@@ -54,7 +64,7 @@ func (i *core) openEmulator() (finished func(wire.Outcome)) {
 	i.emulator = emulator.NewProxy(i.common.Forward, loglimit.New(i.common.Log), reject, rejected)
 
 	stacks.emulator = emulator.KMS{Proxy: i.emulator, AccessKeyID: cmp.Or(i.common.DevAccessKeyID, "test")}
-	i.keys.Access.Absent = stacks.adopt
+	i.keys.Access.Adopt = stacks.adopt
 	return stacks.finished
 }
 
@@ -72,7 +82,7 @@ func (f *forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		f.own.ServeHTTP(w, r)
 	case f.core.fromWebsite(head) && !f.core.common.fromLocalPage(head):
 		f.core.handler.Reject(w, r, errWebsite)
-	case slices.Contains(resetPaths, path.Clean(r.URL.Path)):
+	case isReset(r):
 		f.core.handler.Reject(w, r, errReset)
 	default:
 		if finished := f.core.common.Finished; finished != nil {

@@ -120,6 +120,9 @@ func TestForwardDestinations(t *testing.T) {
 		"Moto's reset":       {line: "POST /moto-api/reset", want: 501},
 		"MiniStack's reset":  {line: "POST /_ministack/reset", want: 501},
 		"floci's reset":      {line: "POST /_floci/state/reset", want: 501},
+		"floci's short one":  {line: "POST /state/reset", want: 501},
+		"object named reset": {line: "PUT /state/reset", want: emulated},
+		"upload named reset": {line: "POST /state/reset?uploads", want: emulated},
 		"LocalStack's reset": {line: "POST /_localstack/state/reset", want: 501},
 
 		"local script":    {line: "PUT /bucket/key", headers: local, want: emulated},

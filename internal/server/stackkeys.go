@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 
 	"keyward/internal/api/wire"
@@ -17,13 +16,14 @@ import (
 var ErrStackKey = errors.New("the emulator's key cannot be created in keyward")
 
 // stackKeys creates the keys that a CloudFormation stack has created in the emulator of
-// Common.Forward, when a request first names one.
+// Common.Forward, when a request first names one. Their aliases follow a recreated stack.
 type stackKeys struct {
 	core     *core
 	emulator emulator.KMS
 
 	adopting sync.Mutex
 	had      sync.Map // the ARNs of all keys and aliases that have ever existed here
+	targets  sync.Map // for each alias ARN that came from the emulator, its latest key ID there
 }
 
 // finished implements wire.Config.Finished.
@@ -44,9 +44,28 @@ func (s *stackKeys) hasHad(scope arn.Scope, name string) bool {
 	return key || alias
 }
 
-// adopt implements access.Service.Absent.
-func (s *stackKeys) adopt(ctx context.Context, scope arn.Scope, name string) error {
-	if s.hasHad(scope, name) {
+// target returns the key that an alias had in the emulator when it was last copied, or "".
+func (s *stackKeys) target(scope arn.Scope, alias string) string {
+	id, _ := s.targets.Load(scope.Alias(alias))
+	text, _ := id.(string)
+	return text
+}
+
+// hasMoved reports whether the emulator has given a copied alias to another key. It must ask every
+// time, because a stack can also be deployed at the emulator's own address.
+func (s *stackKeys) hasMoved(ctx context.Context, scope arn.Scope, name string) bool {
+	copied := s.target(scope, name)
+	if copied == "" {
+		return false
+	}
+
+	aliases, err := s.emulator.Aliases(ctx, scope.Region)
+	return err == nil && aliases[name] != "" && aliases[name] != copied
+}
+
+// adopt implements access.Service.Adopt.
+func (s *stackKeys) adopt(ctx context.Context, scope arn.Scope, name string, found bool) error {
+	if (found || s.hasHad(scope, name)) && !s.hasMoved(ctx, scope, name) {
 		return nil
 	}
 
@@ -76,9 +95,9 @@ func (s *stackKeys) create(ctx context.Context, name string, key *emulator.Key) 
 	catalog := s.core.keys.Catalog
 
 	if !s.hasHad(key.Scope, key.ID) {
-		err := catalog.AdoptKey(ctx, key.KeyRef, key.Policy)
+		err := catalog.AdoptKey(ctx, key.Key)
 		if rejected, ok := fault.As(err); ok {
-			return unusable(rejected.Code, name, "keyward rejects its key policy: "+explainRejection(rejected))
+			return unusable(rejected.Code, name, "keyward cannot copy it: "+explainRejection(rejected))
 		}
 		if err != nil {
 			return err
@@ -86,12 +105,18 @@ func (s *stackKeys) create(ctx context.Context, name string, key *emulator.Key) 
 		s.had.Store(key.Scope.Key(key.ID), true)
 	}
 
-	for _, alias := range slices.DeleteFunc(key.Aliases, func(a string) bool { return s.hasHad(key.Scope, a) }) {
-		err := catalog.AdoptAlias(ctx, alias, key.KeyRef)
+	for _, alias := range key.Aliases {
+		previous := s.target(key.Scope, alias)
+		if previous == key.ID || previous == "" && s.hasHad(key.Scope, alias) {
+			continue // it is up to date, or keyward's own
+		}
+
+		err := catalog.AdoptAlias(ctx, alias, key.Ref(), previous)
 		if _, keyIsGone := fault.As(err); err != nil && !keyIsGone && !errors.Is(err, fault.ErrExists) {
 			return err
 		}
 		s.had.Store(key.Scope.Alias(alias), true)
+		s.targets.Store(key.Scope.Alias(alias), key.ID)
 	}
 	return nil
 }

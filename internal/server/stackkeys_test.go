@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/aws/aws-sdk-go-v2/service/iam"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
+	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 	"golang.org/x/sync/errgroup"
 
 	"keyward/internal/api/wire"
@@ -18,29 +18,53 @@ import (
 
 const stackKeyID = "1234abcd-12ab-34cd-56ef-1234567890ab"
 
-// openWithStack starts a server whose emulator has a key for a principal, with two aliases. It
-// answers as Moto 5.1 does for a stack's key, but lists the key on a second page.
+// stack is a key with two aliases in an emulator.
+type stack struct {
+	account, principal string
+	keyID              atomic.Value
+	metadata           string // of DescribeKey, which fails without it
+}
+
 func openWithStack(t *testing.T, account, principal string) *standalone {
+	return (&stack{account: account, principal: principal}).open(t)
+}
+
+// open starts a server whose emulator answers as Moto 5.1 does for a stack's key, but lists the key
+// on a second page.
+func (s *stack) open(t *testing.T) *standalone {
+	s.keyID.Store(stackKeyID)
+
 	i, _ := openForwarding(t, func(w http.ResponseWriter, r *http.Request) {
 		body := string(must.Get(io.ReadAll(r.Body)))
-		keyARN := "arn:aws:kms:us-east-1:" + account + ":key/" + stackKeyID
+		id := s.keyID.Load().(string)
+		keyARN := "arn:aws:kms:us-east-1:" + s.account + ":key/" + id
 
 		switch operation := strings.TrimPrefix(r.Header.Get("X-Amz-Target"), "TrentService."); {
 		case operation == "ListAliases":
 			_, _ = fmt.Fprintf(w, `{"Aliases": [{"AliasName": "alias/app", "TargetKeyId": %q},
-				{"AliasName": "alias/second", "TargetKeyId": %q}]}`, stackKeyID, keyARN)
+				{"AliasName": "alias/second", "TargetKeyId": %q}]}`, id, keyARN)
 		case operation == "ListKeys" && !strings.Contains(body, "next"):
 			_, _ = io.WriteString(w, `{"Keys": [], "NextMarker": "next"}`)
 		case operation == "ListKeys":
-			_, _ = fmt.Fprintf(w, `{"Keys": [{"KeyId": %q, "KeyArn": %q}], "NextMarker": null}`, stackKeyID, keyARN)
+			_, _ = fmt.Fprintf(w, `{"Keys": [{"KeyId": %q, "KeyArn": %q}], "NextMarker": null}`, id, keyARN)
 		case operation == "GetKeyPolicy":
 			_, _ = fmt.Fprintf(w, `{"Policy": {"Version": "2012-10-17", "Statement": [{"Effect": "Allow",
-				"Principal": {"AWS": "arn:aws:iam::%s:%s"}, "Action": "kms:*", "Resource": "*"}]}}`, account, principal)
+				"Principal": {"AWS": "arn:aws:iam::%s:%s"}, "Action": "kms:*", "Resource": "*"}]}}`, s.account, s.principal)
+		case operation == "DescribeKey" && s.metadata != "":
+			_, _ = fmt.Fprintf(w, `{"KeyMetadata": {%s}}`, s.metadata)
 		default:
 			w.WriteHeader(http.StatusInternalServerError)
 		}
 	})
 	return i
+}
+
+func describe(t *testing.T, i *standalone, key string) (*types.KeyMetadata, error) {
+	out, err := kms.NewFromConfig(i.asAdministrator()).DescribeKey(t.Context(), &kms.DescribeKeyInput{KeyId: &key})
+	if err != nil {
+		return nil, err
+	}
+	return out.KeyMetadata, nil
 }
 
 func encryptWith(t *testing.T, i *standalone, key string) error {
@@ -69,12 +93,34 @@ func TestStackKeys(t *testing.T) {
 		wantFailure(t, encryptWith(t, i, "alias/absent"), "NotFoundException")
 	})
 
-	t.Run("policy", func(t *testing.T) {
-		i := openWithStack(t, account, "user/app")
-		wantFailure(t, encryptWith(t, i, "alias/app"), "user/app does not exist")
-
-		must.Value(iam.NewFromConfig(i.asAdministrator()).CreateUser(t.Context(), &iam.CreateUserInput{UserName: new("app")}))(t)
+	t.Run("absent principal", func(t *testing.T) {
+		i := openWithStack(t, account, "role/app-1A2B3C")
 		wantFailure(t, encryptWith(t, i, "alias/app"), "AccessDeniedException")
+	})
+
+	t.Run("policy", func(t *testing.T) {
+		i := openWithStack(t, account, `root"}, "Unknown": {"a": "b`)
+		wantFailure(t, encryptWith(t, i, "alias/app"), "MalformedPolicyDocumentException")
+	})
+
+	t.Run("recreated", func(t *testing.T) {
+		s := &stack{account: account, principal: "root"}
+		i := s.open(t)
+		must.Do(t, encryptWith(t, i, "alias/app"))
+
+		// A test has moved one alias to its own key, where it stays.
+		client := kms.NewFromConfig(i.asAdministrator())
+		own := must.Value(client.CreateKey(t.Context(), &kms.CreateKeyInput{}))(t).KeyMetadata.KeyId
+		must.Value(client.UpdateAlias(t.Context(), &kms.UpdateAliasInput{AliasName: new("alias/second"), TargetKeyId: own}))(t)
+
+		for _, id := range []string{"2" + stackKeyID[1:], "3" + stackKeyID[1:]} {
+			s.keyID.Store(id)
+			for alias, want := range map[string]string{"alias/app": id, "alias/second": *own} {
+				if got := *must.Value(describe(t, i, alias))(t).KeyId; got != want {
+					t.Errorf("%s points to %s instead of %s", alias, got, want)
+				}
+			}
+		}
 	})
 
 	t.Run("account", func(t *testing.T) {
@@ -100,6 +146,39 @@ func TestStackKeys(t *testing.T) {
 			wantFailure(t, encryptWith(t, i, alias), "NotFoundException")
 		}
 	})
+}
+
+func TestStackKeyKeepsTypeAndState(t *testing.T) {
+	const symmetric = "SYMMETRIC_DEFAULT ENCRYPT_DECRYPT "
+
+	for metadata, want := range map[string]string{
+		``: symmetric + "Enabled AWS_KMS",
+		`"KeySpec": "ECC_NIST_P256", "KeyUsage": "SIGN_VERIFY"`:                  "ECC_NIST_P256 SIGN_VERIFY Enabled AWS_KMS",
+		`"CustomerMasterKeySpec": "HMAC_256", "KeyUsage": "GENERATE_VERIFY_MAC"`: "HMAC_256 GENERATE_VERIFY_MAC Enabled AWS_KMS",
+		`"KeyState": "Disabled"`:                                    symmetric + "Disabled AWS_KMS",
+		`"KeyState": "PendingImport"`:                               symmetric + "PendingImport EXTERNAL",
+		`"KeyState": "PendingDeletion", "DeletionDate": 4102444800`: symmetric + "PendingDeletion AWS_KMS 2100",
+		`"KeyState": "Unavailable"`:                                 "KMSInvalidStateException",
+		`"KeySpec": "SM2", "KeyUsage": "SIGN_VERIFY"`:               "UnsupportedOperationException",
+	} {
+		i := (&stack{account: "111122223333", principal: "root", metadata: metadata}).open(t)
+
+		k, err := describe(t, i, stackKeyID)
+		got := fmt.Sprint(err)
+		if err == nil {
+			got = fmt.Sprint(k.KeySpec, " ", k.KeyUsage, " ", k.KeyState, " ", k.Origin)
+		}
+		if err == nil && k.DeletionDate != nil {
+			got += fmt.Sprint(" ", k.DeletionDate.UTC().Year())
+		}
+		if !strings.Contains(got, want) {
+			t.Errorf("with %s: got %s, want %s", metadata, got, want)
+		}
+
+		if encrypts := encryptWith(t, i, stackKeyID) == nil; encrypts != (metadata == "") {
+			t.Errorf("with %s: encrypts is %v", metadata, encrypts)
+		}
+	}
 }
 
 func TestHealthOfBothServers(t *testing.T) {

@@ -2,6 +2,7 @@ package emulator
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -10,15 +11,17 @@ import (
 	"strings"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+
 	"keyward/internal/base/arn"
 	"keyward/internal/services/kms/keys"
 )
 
 // Key is a KMS key in the emulator.
 type Key struct {
-	keys.KeyRef
+	// Key has the identity, type, state, description and policy, but no key material.
+	keys.Key
 	Aliases []string
-	Policy  string
 }
 
 // KMS reads the emulator's keys. It cannot use the SDK: for a stack's key, Moto 5.1 returns the
@@ -28,20 +31,26 @@ type KMS struct {
 	AccessKeyID string // from which some emulators derive the account
 }
 
+// Aliases maps the alias names of a Region to key IDs, except those of AWS managed keys. If two
+// stacks have the same alias, as Moto allows, the later one wins.
+func (k KMS) Aliases(ctx context.Context, region string) (map[string]string, error) {
+	all, err := k.list(ctx, region, "ListAliases")
+
+	targets := map[string]string{}
+	for _, a := range all {
+		if !strings.HasPrefix(a.AliasName, "alias/aws/") {
+			targets[a.AliasName] = a.target()
+		}
+	}
+	return targets, err
+}
+
 // Find returns the key with an ID or alias name in a Region, or nil.
 func (k KMS) Find(ctx context.Context, region, name string) (*Key, error) {
-	aliases, err := k.list(ctx, region, "ListAliases")
-	if err != nil {
+	aliases, err := k.Aliases(ctx, region)
+	id := cmp.Or(aliases[name], name)
+	if err != nil || !keys.WellFormed(id) {
 		return nil, err
-	}
-	aliases = slices.DeleteFunc(aliases, func(a entry) bool { return strings.HasPrefix(a.AliasName, "alias/aws/") })
-
-	id := name
-	if n := slices.IndexFunc(aliases, func(a entry) bool { return a.AliasName == name }); n >= 0 {
-		id = aliases[n].target()
-	}
-	if !keys.WellFormed(id) {
-		return nil, nil
 	}
 
 	all, err := k.list(ctx, region, "ListKeys")
@@ -54,14 +63,42 @@ func (k KMS) Find(ctx context.Context, region, name string) (*Key, error) {
 		return nil, err
 	}
 
-	key := &Key{KeyRef: keys.KeyRef{Scope: arn.Scope{Account: address.Account, Region: region}, ID: id}}
-	for _, a := range aliases {
-		if a.target() == id {
-			key.Aliases = append(key.Aliases, a.AliasName)
+	key := &Key{Key: k.describe(ctx, region, id)}
+	key.Scope, key.ID = arn.Scope{Account: address.Account, Region: region}, id
+	for alias, target := range aliases {
+		if target == id {
+			key.Aliases = append(key.Aliases, alias)
 		}
 	}
 	key.Policy, err = k.policy(ctx, region, id)
 	return key, err
+}
+
+// describe returns a key's type, state and description. If DescribeKey fails, it returns those of a
+// new key.
+func (k KMS) describe(ctx context.Context, region, id string) keys.Key {
+	var out struct {
+		KeyMetadata struct {
+			KeySpec, CustomerMasterKeySpec types.KeySpec
+			KeyUsage                       types.KeyUsageType
+			KeyState                       types.KeyState
+			Description                    string
+			DeletionDate                   float64
+		}
+	}
+	_ = k.call(ctx, region, "DescribeKey", map[string]string{"KeyId": id}, &out)
+
+	m := out.KeyMetadata
+	key := keys.Key{
+		Spec:        cmp.Or(m.KeySpec, m.CustomerMasterKeySpec, types.KeySpecSymmetricDefault),
+		Usage:       cmp.Or(m.KeyUsage, types.KeyUsageTypeEncryptDecrypt),
+		State:       cmp.Or(m.KeyState, types.KeyStateEnabled),
+		Description: m.Description,
+	}
+	if m.DeletionDate > 0 {
+		key.DeletionDate = time.Unix(int64(m.DeletionDate), 0).UTC()
+	}
+	return key
 }
 
 // entry is an element of the output of ListKeys or ListAliases.

@@ -239,7 +239,10 @@ func TestAdoptedKeyHasTheAWSFormat(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, kms.Limits{})
 
-	ref := keys.KeyRef{Scope: home, ID: "1234abcd-12ab-34cd-56ef-1234567890ab"}
-	must.Do(t, w.service.Catalog.AdoptKey(t.Context(), ref, keys.DefaultPolicy(home.Account)))
-	w.wantSize(ref.ID, awsSize)
+	original := keys.Key{
+		Scope: home, ID: "1234abcd-12ab-34cd-56ef-1234567890ab", Policy: keys.DefaultPolicy(home.Account),
+		Spec: "SYMMETRIC_DEFAULT", Usage: "ENCRYPT_DECRYPT", State: "Enabled",
+	}
+	must.Do(t, w.service.Catalog.AdoptKey(t.Context(), original))
+	w.wantSize(original.ID, awsSize)
 }

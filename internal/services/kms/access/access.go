@@ -32,9 +32,9 @@ type Service struct {
 	GrantsPerKey, PolicyBytes int
 	// Defaults returns the condition keys that an action has even when the request omits the member.
 	Defaults func(action string) []Condition
-	// Absent may create a key or alias that a request names before it counts as missing. Only test
-	// servers set it. name is a key ID or an alias name.
-	Absent func(ctx context.Context, scope arn.Scope, name string) error
+	// Adopt may create a key or alias that a request names, or move the alias. Only test servers set
+	// it. name is a key ID or an alias name, and found reports whether it exists.
+	Adopt func(ctx context.Context, scope arn.Scope, name string, found bool) error
 }
 
 // Request describes the access that an operation needs to a key. It is checked before anything else about the

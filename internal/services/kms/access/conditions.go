@@ -72,6 +72,7 @@ type keyContext struct {
 	target  Target
 	failure error    // error while reading a value
 	idle    []string // value of trailingDays, once it was read
+	adopted bool     // the key is a copy of another emulator's
 }
 
 // Lookup implements policy.Context.

@@ -46,8 +46,9 @@ func (s *Service) SetPolicy(ctx context.Context, call *operation.Call, k *keys.K
 }
 
 // SetAdoptedPolicy is SetPolicy for a key that has no creator here, so nobody can be locked out.
+// The policy may name principals that only the emulator has. They match nobody until they exist here.
 func (s *Service) SetAdoptedPolicy(ctx context.Context, k *keys.Key, document string) error {
-	p, err := s.examinePolicy(&keyContext{ctx: ctx}, document, "", true)
+	p, err := s.examinePolicy(&keyContext{ctx: ctx, adopted: true}, document, "", true)
 	if err == nil {
 		p.put(k)
 	}
@@ -124,7 +125,7 @@ func (s *Service) examinePolicy(c *keyContext, document, stored string, waived b
 		return p, malformed(policy.IAMOnlyMessage, refused[0])
 	}
 	p.findings = compiled.Document.Findings(policy.Resource)
-	p.bound, err = s.bind(c.ctx, compiled.Document)
+	p.bound, err = s.bind(c.ctx, compiled.Document, c.adopted)
 	if err != nil {
 		return p, err
 	}
@@ -166,9 +167,9 @@ func refusedPolicy(document string, err error) error {
 	}
 }
 
-// bind returns the unique IDs of the users, roles and sessions in a policy. All principals must exist. Binding prevents
-// that a later principal with the same name gets access.
-func (s *Service) bind(ctx context.Context, d *policy.Document) (map[string]string, error) {
+// bind returns the unique IDs of the users, roles and sessions in a policy. All principals must exist, unless
+// allowAbsent is set. Binding prevents that a later principal with the same name gets access.
+func (s *Service) bind(ctx context.Context, d *policy.Document, allowAbsent bool) (map[string]string, error) {
 	if s.Directory == nil {
 		return nil, nil
 	}
@@ -179,7 +180,7 @@ func (s *Service) bind(ctx context.Context, d *policy.Document) (map[string]stri
 			switch {
 			case err != nil:
 				return nil, exception.Internal("looking up a principal", err)
-			case !there:
+			case !there && !allowAbsent:
 				return nil, malformed(invalidPrincipals, d.AbsentPrincipal(i, name))
 			case id != "":
 				if bound == nil {

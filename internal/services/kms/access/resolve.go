@@ -68,11 +68,11 @@ func (s *Service) Resolve(ctx context.Context, call *operation.Call, name string
 // messages.
 func (s *Service) Lookup(ctx context.Context, scope arn.Scope, resource, name string, accepts form) (Target, error) {
 	t, err := s.lookUpStored(ctx, scope, resource, name, accepts)
-	if s.Absent == nil || !fault.Is(err, "NotFoundException") {
+	if s.Adopt == nil || err != nil && !fault.Is(err, "NotFoundException") {
 		return t, err
 	}
 
-	if err := s.Absent(ctx, scope, resource); err != nil {
+	if err := s.Adopt(ctx, scope, resource, err == nil); err != nil {
 		return Target{}, err
 	}
 	return s.lookUpStored(ctx, scope, resource, name, accepts)
