@@ -83,8 +83,9 @@ func baselineToken(b *testing.B) *token {
 	}
 
 	dir := b.TempDir()
-	must.Do(b, os.Symlink(program, filepath.Join(dir, "keyward")))
-	p := startPeer(b, program)
+	link := filepath.Join(dir, "keyward")
+	must.Do(b, os.Symlink(program, link))
+	p := startPeer(b, link)
 
 	b.Setenv("KEYWARD_DATA", p.data)
 	return newToken(b, keywardtest.BuildLibrary(b, dir), p.pin)

@@ -164,8 +164,8 @@ func Build(ctx context.Context, c Config) error {
 		{"starting the first HSM", b.firstHsm},
 		{"initialising the cluster", b.initialize},
 		{"activating the cluster", b.activate},
+		{"creating kmsuser", b.createUser}, // every further HSM would hash the admin's password again
 		{"starting the other HSMs", b.moreHsms},
-		{"creating kmsuser", b.createUser},
 		{"creating and connecting the key store", b.connectStore},
 	} {
 		b.Progress(step.what, usualStep)

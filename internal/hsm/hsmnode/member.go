@@ -16,8 +16,9 @@ import (
 const (
 	maxMembers       = 28 // CloudHSM's maximum number of HSMs in a cluster
 	maintainInterval = 250 * time.Millisecond
-	changeLimit      = 5 * time.Second  // for one change of the group
-	catchUpLimit     = 20 * time.Second // for a new member to receive everything
+	joinInterval     = 20 * time.Millisecond // replaces it until this HSM has joined
+	changeLimit      = 5 * time.Second       // for one change of the group
+	catchUpLimit     = 20 * time.Second      // for a new member to receive everything
 )
 
 // setMembers stores the control plane's membership and disconnects HSMs that are no longer members.
@@ -124,8 +125,6 @@ func (n *node) changeGroup(change func(*device) error) error {
 // maintain keeps the device file current and, if this HSM is the leader, applies the control plane's membership to the
 // group.
 func (g *group) maintain() {
-	ticker := time.NewTicker(maintainInterval)
-	defer ticker.Stop()
 	for {
 		told, changed := g.node.newMembers.wait(), g.node.leadership.wait()
 		g.updateDevice()
@@ -135,10 +134,15 @@ func (g *group) maintain() {
 				g.node.log.Debug("applying the membership failed", "error", err)
 			}
 		}
+
+		interval := maintainInterval
+		if g.node.vault.get().Start == startFresh {
+			interval = joinInterval
+		}
 		select {
 		case <-told:
 		case <-changed:
-		case <-ticker.C:
+		case <-time.After(interval):
 		case <-g.ctx.Done():
 			return
 		}
