@@ -75,20 +75,17 @@ func BenchmarkPKCS11(b *testing.B) {
 	}
 }
 
-// baselineToken returns a token of the program in KEYWARD_BASELINE, or nil. The library starts the program beside it.
+// baselineToken returns a token of the program in KEYWARD_BASELINE, or nil. The program's own library
+// must be beside it, as after `make build`.
 func baselineToken(b *testing.B) *token {
 	program := os.Getenv("KEYWARD_BASELINE")
 	if program == "" {
 		return nil
 	}
 
-	dir := b.TempDir()
-	link := filepath.Join(dir, "keyward")
-	must.Do(b, os.Symlink(program, link))
-	p := startPeer(b, link)
-
+	p := startPeer(b, program)
 	b.Setenv("KEYWARD_DATA", p.data)
-	return newToken(b, keywardtest.BuildLibrary(b, dir), p.pin)
+	return newToken(b, filepath.Join(filepath.Dir(program), "libkeyward-pkcs11.so"), p.pin)
 }
 
 // load loads a copy of the library, because the library reads the address only once.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -89,6 +90,11 @@ func (c *pkcs11Serve) Run(ctx context.Context, env cli.Env) error {
 			_, _ = fmt.Fprintf(log, "keyward pkcs11: %v\n", err)
 		}
 	}
+
+	// The process mostly relays calls. With a thread for each CPU, idle threads that look for work take
+	// a tenth of a small host from the application and the HSMs.
+	runtime.GOMAXPROCS(max(1, runtime.GOMAXPROCS(0)/2))
+
 	return pkcs11.Serve(ctx, env.Stdin, env.Stdout, log, c.tokens(ctx, env, log))
 }
 
