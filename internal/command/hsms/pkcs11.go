@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"keyward/internal/base/hardening"
 	"keyward/internal/base/servicedir"
 	"keyward/internal/base/usertext"
@@ -90,12 +92,18 @@ func (c *pkcs11Serve) Run(ctx context.Context, env cli.Env) error {
 			_, _ = fmt.Fprintf(log, "keyward pkcs11: %v\n", err)
 		}
 	}
-
-	// The process mostly relays calls. With a thread for each CPU, idle threads that look for work take
-	// a tenth of a small host from the application and the HSMs.
-	runtime.GOMAXPROCS(max(1, runtime.GOMAXPROCS(0)/2))
-
+	limitThreads()
 	return pkcs11.Serve(ctx, env.Stdin, env.Stdout, log, c.tokens(ctx, env, log))
+}
+
+// limitThreads halves the CPUs of this process, which mostly relays calls. Otherwise, idle threads that
+// look for work take a tenth of a small host from the application and the HSMs.
+func limitThreads() {
+	// p11-kit's socket blocks, and a blocked read would keep the only thread from executing the call.
+	flags, err := unix.FcntlInt(uintptr(unix.Stdin), unix.F_GETFL, 0)
+	if err == nil && flags&unix.O_NONBLOCK != 0 {
+		runtime.GOMAXPROCS(max(1, runtime.GOMAXPROCS(0)/2))
+	}
 }
 
 // identifyTimeout is the time in which HSMs must answer when their cluster's ID is unknown, because only addresses are configured. Otherwise, its
