@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"go/build"
 	"io"
 	"net"
 	"net/http"
@@ -17,10 +18,15 @@ const (
 	headTime = 3 * time.Second
 	readTime = 20 * time.Second
 	idleTime = time.Minute
-
-	// linger is how long net/http keeps a connection with an unfinished body, from Go 1.27 on, so that its answer arrives.
-	linger = 500 * time.Millisecond
 )
+
+// linger returns how long net/http keeps a connection with an unfinished body, so that its answer arrives.
+func linger() time.Duration {
+	if slices.Contains(build.Default.ReleaseTags, "go1.27") {
+		return 500 * time.Millisecond
+	}
+	return 0
+}
 
 // limited is a connection to a server with time limits, in a synctest bubble with its own clock.
 type limited struct {
@@ -61,14 +67,14 @@ func (l limited) read() reply {
 	return r
 }
 
-// closedAfter checks that the server closes the connection at one of the given times, with no answer but a refusal of the head.
-func (l limited) closedAfter(since time.Time, want ...time.Duration) {
+// closedAfter checks that the server closes the connection at the given time, with no answer but a refusal of the head.
+func (l limited) closedAfter(since time.Time, want time.Duration) {
 	l.t.Helper()
 	rest, err := io.ReadAll(l.reader)
 	if answered := len(rest) > 0 && !bytes.HasPrefix(rest, []byte("HTTP/1.1 400 ")); err != nil || answered {
 		l.t.Errorf("%q, %v came", rest, err)
 	}
-	if took := time.Since(since); !slices.Contains(want, took) {
+	if took := time.Since(since); took != want {
 		l.t.Errorf("closed after %v, not %v", took, want)
 	}
 }
@@ -131,7 +137,7 @@ func TestBodiesHaveTheirTime(t *testing.T) {
 				if took := time.Since(start); !r.Close || took != readTime {
 					t.Errorf("closed: %v, after %v", r.Close, took)
 				}
-				l.closedAfter(start, readTime, readTime+linger)
+				l.closedAfter(start, readTime+linger())
 			})
 		})
 	}
@@ -157,7 +163,7 @@ func TestHandlersBoundTheBody(t *testing.T) {
 		if r := l.read(); !r.Close {
 			t.Error("the connection goes on")
 		}
-		l.closedAfter(start, time.Second, time.Second+linger)
+		l.closedAfter(start, time.Second+linger())
 	})
 }
 
