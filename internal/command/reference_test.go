@@ -66,13 +66,15 @@ const exitStatuses = `
 | 0 | all | success |
 | 1 | all | failure |
 | 1 | admin explain | the request would be denied |
-| 1 | admin ready, admin trail verify, admin restore --check, pkcs11 check, device check, drill check | the check found a problem |
+| 1 | admin ready, admin records check, admin trail verify, admin restore --check, pkcs11 check, device check, drill check | the check found a problem |
 | 1 | wait | the timeout expired, or the resource failed or settled in a state other than the requested one |
 | %d | doctor | a key store is broken, or requests fail because of a key's state |
 | 2 | all | an invalid command line, or a group of commands without a subcommand |
 | %d | doctor | a key store or the installation is at risk |
 | %d | doctor | no problem was found, but some checks could not run |
 | %d | admin backup | the backup was written, but contains corrupted records or may be missing a cluster's newest keys |
+| %d | admin restore, also with --check | the backup is incomplete |
+| %d | admin locate-key | a location could not be searched |
 | %d | admin key list, admin key set-format --all | the list of keys is incomplete |
 | %d | device check, xks-proxy, and any command that uses --seal | a device rejected the PIN or has one attempt left, or a cluster rejected the password; do not rerun the command unchanged |
 | %d | dev | the command after -- cannot be executed |
@@ -84,7 +86,7 @@ const exitStatuses = `
 func generateReference() string {
 	var page strings.Builder
 	fmt.Fprintf(&page, exitStatuses, cli.StatusBroken, cli.StatusAtRisk, cli.StatusUnexamined, cli.StatusIncomplete, cli.StatusIncomplete,
-		cli.StatusLoginRefused, servers.StatusNotExecutable, servers.StatusNotFound)
+		cli.StatusIncomplete, cli.StatusIncomplete, cli.StatusLoginRefused, servers.StatusNotExecutable, servers.StatusNotFound)
 	page.WriteString("\n## Commands\n")
 	var headings []string
 	grouped := map[string][]*kong.Node{}

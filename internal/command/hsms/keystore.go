@@ -170,7 +170,7 @@ func (c *keyStoreMove) Run(ctx context.Context, env target.Env) error {
 
 type keyStoreExec struct {
 	repairFlags
-	Command []string `arg:"" sep:"none" allowempty:"" placeholder:"COMMAND" help:"The CloudHSM CLI command, preceded by --. For example: -- key list --verbose"`
+	Command []string `arg:"" sep:"none" allowempty:"" placeholder:"COMMAND" help:"The CloudHSM CLI command, preceded by --, such as \"-- key list --verbose\"."`
 	hsmadmin.LoginFlags
 }
 
