@@ -23,7 +23,7 @@ type LocateKey struct {
 	Key   string   `arg:"" optional:"" help:"The ID, ARN or alias of a KMS key. For a deleted key, use the ID or ARN."`
 	Label string   `help:"Search all clusters for HSM keys with this label, instead of searching for a KMS key." placeholder:"LABEL"`
 	Files []string `help:"Also search this backup file, or the backup files in this directory. Can be repeated." absent:"the locations that \"admin backup\" has written to" sep:"none" placeholder:"PATH" s3:""`
-	Purge bool     `help:"Before searching, purge deleted keys from the database files and running HSMs. Otherwise, keyward purges them automatically within an hour."`
+	Purge bool     `help:"Before searching, purge deleted keys from the database files and running HSMs. Otherwise, keyward purges them automatically in about 20 minutes."`
 	JSON  bool     `name:"json" help:"Print all locations as JSON, including those that do not contain the key."`
 
 	ForgetMissingFiles bool `help:"Stop tracking all backup files that are not found on this host, including files on other hosts and unmounted disks. Use this flag only if you have deleted all of those files."`

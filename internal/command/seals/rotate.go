@@ -30,7 +30,7 @@ After a compromise, a stolen passphrase exposes the new root key, unless you cha
 A captured TPM, device or KMS response also exposes it, unless you ran keyward admin seal renew before this rotation.
 The old root key can still decrypt older backups, older copies and HSM data directories.
 KMS keys, access keys, passwords, sessions, and the endpoint CA, ACME and audit log keys have not changed.
-After a compromise, run keyward admin replace-secrets as the last step.
+After a compromise, continue with the recovery steps, which include keyward admin replace-secrets.
 `
 
 // Needs implements target.Command.
