@@ -53,9 +53,9 @@ func (s *stackKeys) target(scope arn.Scope, alias string) string {
 
 // hasMoved reports whether the emulator has given a copied alias to another key. It must ask every
 // time, because a stack can also be deployed at the emulator's own address.
-func (s *stackKeys) hasMoved(ctx context.Context, scope arn.Scope, name string) bool {
+func (s *stackKeys) hasMoved(ctx context.Context, scope arn.Scope, name, current string) bool {
 	copied := s.target(scope, name)
-	if copied == "" {
+	if copied == "" || current != "" && current != copied { // a test has taken over the alias
 		return false
 	}
 
@@ -64,8 +64,8 @@ func (s *stackKeys) hasMoved(ctx context.Context, scope arn.Scope, name string) 
 }
 
 // adopt implements access.Service.Adopt.
-func (s *stackKeys) adopt(ctx context.Context, scope arn.Scope, name string, found bool) error {
-	if (found || s.hasHad(scope, name)) && !s.hasMoved(ctx, scope, name) {
+func (s *stackKeys) adopt(ctx context.Context, scope arn.Scope, name, current string) error {
+	if (current != "" || s.hasHad(scope, name)) && !s.hasMoved(ctx, scope, name, current) {
 		return nil
 	}
 

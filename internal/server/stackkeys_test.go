@@ -22,7 +22,7 @@ const stackKeyID = "1234abcd-12ab-34cd-56ef-1234567890ab"
 type stack struct {
 	account, principal string
 	keyID              atomic.Value
-	metadata           string // of DescribeKey, which fails without it
+	metadata           atomic.Value // of DescribeKey, which fails without it
 }
 
 func openWithStack(t *testing.T, account, principal string) *standalone {
@@ -37,6 +37,7 @@ func (s *stack) open(t *testing.T) *standalone {
 	i, _ := openForwarding(t, func(w http.ResponseWriter, r *http.Request) {
 		body := string(must.Get(io.ReadAll(r.Body)))
 		id := s.keyID.Load().(string)
+		metadata, _ := s.metadata.Load().(string)
 		keyARN := "arn:aws:kms:us-east-1:" + s.account + ":key/" + id
 
 		switch operation := strings.TrimPrefix(r.Header.Get("X-Amz-Target"), "TrentService."); {
@@ -50,8 +51,8 @@ func (s *stack) open(t *testing.T) *standalone {
 		case operation == "GetKeyPolicy":
 			_, _ = fmt.Fprintf(w, `{"Policy": {"Version": "2012-10-17", "Statement": [{"Effect": "Allow",
 				"Principal": {"AWS": "arn:aws:iam::%s:%s"}, "Action": "kms:*", "Resource": "*"}]}}`, s.account, s.principal)
-		case operation == "DescribeKey" && s.metadata != "":
-			_, _ = fmt.Fprintf(w, `{"KeyMetadata": {%s}}`, s.metadata)
+		case operation == "DescribeKey" && metadata != "":
+			_, _ = fmt.Fprintf(w, `{"KeyMetadata": {%s}}`, metadata)
 		default:
 			w.WriteHeader(http.StatusInternalServerError)
 		}
@@ -98,6 +99,12 @@ func TestStackKeys(t *testing.T) {
 		wantFailure(t, encryptWith(t, i, "alias/app"), "AccessDeniedException")
 	})
 
+	t.Run("another partition", func(t *testing.T) {
+		i := openWithStack(t, account, `user/a"}, "Action": "kms:*", "Resource": "*"},
+			{"Effect": "Allow", "Principal": {"AWS": "arn:aws-cn:iam::111122223333:root`)
+		wantFailure(t, encryptWith(t, i, "alias/app"), "cannot copy")
+	})
+
 	t.Run("policy", func(t *testing.T) {
 		i := openWithStack(t, account, `root"}, "Unknown": {"a": "b`)
 		wantFailure(t, encryptWith(t, i, "alias/app"), "MalformedPolicyDocumentException")
@@ -121,6 +128,11 @@ func TestStackKeys(t *testing.T) {
 				}
 			}
 		}
+
+		// That alias does not depend on whether the stack's next key can be copied.
+		s.keyID.Store("4" + stackKeyID[1:])
+		s.metadata.Store(`"KeySpec": "SM2"`)
+		must.Do(t, encryptWith(t, i, "alias/second"))
 	})
 
 	t.Run("account", func(t *testing.T) {
@@ -156,14 +168,17 @@ func TestStackKeyKeepsTypeAndState(t *testing.T) {
 		`"KeySpec": "ECC_NIST_P256", "KeyUsage": "SIGN_VERIFY"`:                  "ECC_NIST_P256 SIGN_VERIFY Enabled AWS_KMS",
 		`"CustomerMasterKeySpec": "HMAC_256", "KeyUsage": "GENERATE_VERIFY_MAC"`: "HMAC_256 GENERATE_VERIFY_MAC Enabled AWS_KMS",
 		`"KeyState": "Disabled"`:                                    symmetric + "Disabled AWS_KMS",
+		`"KeyState": "Enabled", "Enabled": false`:                   symmetric + "Disabled AWS_KMS",
 		`"KeyState": "PendingImport"`:                               symmetric + "PendingImport EXTERNAL",
 		`"KeyState": "PendingDeletion", "DeletionDate": 4102444800`: symmetric + "PendingDeletion AWS_KMS 2100",
 		`"KeyState": "Unavailable"`:                                 "KMSInvalidStateException",
 		`"KeySpec": "SM2", "KeyUsage": "SIGN_VERIFY"`:               "UnsupportedOperationException",
 	} {
-		i := (&stack{account: "111122223333", principal: "root", metadata: metadata}).open(t)
+		s := &stack{account: "111122223333", principal: "root"}
+		s.metadata.Store(metadata)
+		i := s.open(t)
 
-		k, err := describe(t, i, stackKeyID)
+		k, err := describe(t, i, "alias/app")
 		got := fmt.Sprint(err)
 		if err == nil {
 			got = fmt.Sprint(k.KeySpec, " ", k.KeyUsage, " ", k.KeyState, " ", k.Origin)

@@ -101,7 +101,7 @@ func (c *pkcs11Serve) Run(ctx context.Context, env cli.Env) error {
 func limitThreads() {
 	// p11-kit's socket blocks, and a blocked read would keep the only thread from executing the call.
 	flags, err := unix.FcntlInt(uintptr(unix.Stdin), unix.F_GETFL, 0)
-	if err == nil && flags&unix.O_NONBLOCK != 0 {
+	if err == nil && flags&unix.O_NONBLOCK != 0 && os.Getenv("GOMAXPROCS") == "" {
 		runtime.GOMAXPROCS(max(1, runtime.GOMAXPROCS(0)/2))
 	}
 }

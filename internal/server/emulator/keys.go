@@ -82,6 +82,7 @@ func (k KMS) describe(ctx context.Context, region, id string) keys.Key {
 			KeySpec, CustomerMasterKeySpec types.KeySpec
 			KeyUsage                       types.KeyUsageType
 			KeyState                       types.KeyState
+			Enabled                        *bool
 			Description                    string
 			DeletionDate                   float64
 		}
@@ -94,6 +95,9 @@ func (k KMS) describe(ctx context.Context, region, id string) keys.Key {
 		Usage:       cmp.Or(m.KeyUsage, types.KeyUsageTypeEncryptDecrypt),
 		State:       cmp.Or(m.KeyState, types.KeyStateEnabled),
 		Description: m.Description,
+	}
+	if key.State == types.KeyStateEnabled && m.Enabled != nil && !*m.Enabled { // Moto changes only this field
+		key.State = types.KeyStateDisabled
 	}
 	if m.DeletionDate > 0 {
 		key.DeletionDate = time.Unix(int64(m.DeletionDate), 0).UTC()

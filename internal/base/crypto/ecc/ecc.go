@@ -114,16 +114,14 @@ func ParsePublic(der []byte) (PublicKey, error) {
 // SignatureSize returns the size of r and s together for a SubjectPublicKeyInfo. It is much faster
 // than ParsePublic, because it does not validate the point.
 func SignatureSize(der []byte) (int, error) {
-	const uncompressed = 4
-
 	_, point, err := pkcs8.ParsePublic(der, oidPublicKey)
 	switch {
 	case err != nil || len(point) == 0:
 		return 0, pkcs8.ErrMalformed
-	case point[0] == uncompressed:
-		return len(point) - 1, nil
-	default: // an imported secp256k1 key may omit y
+	case point[0] == 2 || point[0] == 3: // an imported secp256k1 key may omit y
 		return 2 * (len(point) - 1), nil
+	default:
+		return len(point) - 1, nil
 	}
 }
 

@@ -37,6 +37,17 @@ func needOf(e *audit.Event) keyNeed {
 	return keyNeed{}
 }
 
+// needOfKey is needOf for one key of the request. ReEncrypt has two, each with its own algorithm.
+func needOfKey(e *audit.Event, key keyReference) keyNeed {
+	for _, side := range []string{"destination", "source"} {
+		names, algorithms := requestTexts(e, side+"KeyId"), requestTexts(e, side+"EncryptionAlgorithm")
+		if len(names) > 0 && len(algorithms) > 0 && parseReference(names[0], scopeOf(e)) == key {
+			return needOfAlgorithm(algorithms[0])
+		}
+	}
+	return needOf(e)
+}
+
 var algorithmMembers = []string{
 	"encryptionAlgorithm", "signingAlgorithm", "macAlgorithm", "keyAgreementAlgorithm", "encapsulationAlgorithm",
 }

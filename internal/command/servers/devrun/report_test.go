@@ -109,6 +109,12 @@ func TestReportOfFailure(t *testing.T) {
 			want:    []string{"spec: RSA_2048 # or RSA_3072, RSA_4096\n", "usage: SIGN_VERIFY"},
 			omitted: "ECC",
 		},
+		"missing destination": {
+			outcomes: []wire.Outcome{failedUse("ReEncrypt", "NotFoundException",
+				audit.Member{Name: "destinationKeyId", Value: "alias/rsa"},
+				audit.Member{Name: "destinationEncryptionAlgorithm", Value: "RSAES_OAEP_SHA_256"})},
+			want: []string{"- aliases: [alias/k]\n      - aliases: [alias/rsa]\n        spec: RSA_2048", "usage: ENCRYPT_DECRYPT"},
+		},
 		"missing symmetric key": {
 			outcomes: []wire.Outcome{failedUse("GenerateDataKey", "NotFoundException")},
 			want:     []string{"- aliases: [alias/k]"},

@@ -88,7 +88,7 @@ func (r *Requests) Add(o wire.Outcome) {
 	case len(absent) > 0:
 		for _, reference := range absent {
 			r.run.keys.add(reference)
-			if need := needOf(o.Event); need != (keyNeed{}) {
+			if need := needOfKey(o.Event, reference); need != (keyNeed{}) {
 				r.run.needs.add(namedNeed{reference.name, need})
 			}
 		}

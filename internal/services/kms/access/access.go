@@ -33,8 +33,8 @@ type Service struct {
 	// Defaults returns the condition keys that an action has even when the request omits the member.
 	Defaults func(action string) []Condition
 	// Adopt may create a key or alias that a request names, or move the alias. Only test servers set
-	// it. name is a key ID or an alias name, and found reports whether it exists.
-	Adopt func(ctx context.Context, scope arn.Scope, name string, found bool) error
+	// it. name is a key ID or an alias name, and current is the ID of the key that it names now, or "".
+	Adopt func(ctx context.Context, scope arn.Scope, name, current string) error
 }
 
 // Request describes the access that an operation needs to a key. It is checked before anything else about the

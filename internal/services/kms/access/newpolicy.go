@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"keyward/internal/api/operation"
 	"keyward/internal/api/policy"
@@ -180,7 +181,7 @@ func (s *Service) bind(ctx context.Context, d *policy.Document, allowAbsent bool
 			switch {
 			case err != nil:
 				return nil, exception.Internal("looking up a principal", err)
-			case !there && !allowAbsent:
+			case !there && (!allowAbsent || strings.HasSuffix(name, ":root")): // a root matches by its number alone
 				return nil, malformed(invalidPrincipals, d.AbsentPrincipal(i, name))
 			case id != "":
 				if bound == nil {

@@ -72,7 +72,11 @@ func (s *Service) Lookup(ctx context.Context, scope arn.Scope, resource, name st
 		return t, err
 	}
 
-	if err := s.Adopt(ctx, scope, resource, err == nil); err != nil {
+	var current string
+	if t.Key != nil {
+		current = t.Key.ID
+	}
+	if err := s.Adopt(ctx, scope, resource, current); err != nil {
 		return Target{}, err
 	}
 	return s.lookUpStored(ctx, scope, resource, name, accepts)

@@ -58,8 +58,8 @@ func (s *Service) AdoptKey(ctx context.Context, original keys.Key) (err error) {
 	})
 }
 
-// AdoptAlias creates an alias for a key, which must still be able to get one. If the alias exists
-// and points to the key with the ID previous, it is moved.
+// AdoptAlias creates an alias for a key. If the alias exists and points to the key with the ID previous,
+// it is moved.
 func (s *Service) AdoptAlias(ctx context.Context, name string, ref keys.KeyRef, previous string) error {
 	k, err := s.Access.KeyByID(ctx, ref.Scope, ref.ID)
 	if err != nil {
@@ -76,7 +76,8 @@ func (s *Service) AdoptAlias(ctx context.Context, name string, ref keys.KeyRef, 
 	}
 
 	return s.Records.Change(ctx, event, touched, func(tx keys.Tx) error {
-		if err := s.checkAliasTarget(tx, "CreateAlias", k); err != nil {
+		// Unlike CreateAlias, this accepts a key in any state: the original got its alias earlier.
+		if err := s.checkAliasTarget(tx, "DescribeKey", k); err != nil {
 			return err
 		}
 
