@@ -60,6 +60,7 @@ func TestNewNodeAfterLimitedRestore(t *testing.T) {
 			must.Do(t, w.NoteAbsentFiles(t.Context()))
 
 			dir := filepath.Join(w.dir, "new")
+			must.Do(t, os.MkdirAll(filepath.Join(dir, trail.LogsDir), 0o700)) // as a node does at startup
 			w.Service = w.node(dir)
 			w.runOnce()
 			if r := w.verifyFolder(dir, true); len(r.Findings) != 0 || r.Records != 1 {

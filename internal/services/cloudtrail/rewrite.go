@@ -158,10 +158,11 @@ func (s *Service) addIfCovered(ctx context.Context, r *Removed, digest *File) er
 
 // beginDirectory gives an empty directory the record of NoteAbsentFiles, if there is one.
 func (s *Service) beginDirectory(ctx context.Context) error {
-	for _, name := range []string{LogsDir, removedName} {
-		if _, err := os.Stat(filepath.Join(s.config.Dir, name)); !errors.Is(err, fs.ErrNotExist) {
-			return nil
-		}
+	// A node creates LogsDir at startup, so only its contents count.
+	accounts, _ := os.ReadDir(filepath.Join(s.config.Dir, LogsDir)) // a delivery reports any failure
+	_, err := os.Stat(filepath.Join(s.config.Dir, removedName))
+	if len(accounts) > 0 || !errors.Is(err, fs.ErrNotExist) {
+		return nil
 	}
 
 	text, err := s.config.Store.Setting(ctx, absentSetting)
