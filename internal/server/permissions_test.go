@@ -47,7 +47,7 @@ var handlerChecks = map[string]string{
 	"ListScopes": "Lists only the Regions in which the caller has these permissions. " +
 		"Callers with the installation-wide permission see all accounts.",
 	"OpenAccountSession": "The session can only run the doctor's checks, unless the request is made with a seal.",
-	"ListWarnings": "The management account also gets warnings about the installation.",
+	"ListWarnings":       "The management account also gets warnings about the installation.",
 	"SetCiphertextFormat": "Also needs `kms:UpdateKeyDescription` on the key, or on its primary key. " +
 		"Callers with the installation-wide permission can switch the keys of all accounts, regardless of key policies.",
 	"RevokeSessions": "If the caller has the installation-wide permission, " +
