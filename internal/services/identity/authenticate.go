@@ -62,6 +62,12 @@ func (s *Service) lookup(ctx context.Context, id string, now time.Time) (*entry,
 	}
 	seen := s.credentials.generation()
 	e, err := s.readEntry(ctx, s.Reader, id, now)
+	if closed, ok := errors.AsType[closedAccount](err); ok && s.wasReopened(ctx, closed.account) {
+		s.ForgetAll()
+		seen = s.credentials.generation()
+		e, err = s.readEntry(ctx, s.Reader, id, now)
+	}
+
 	switch {
 	case err == nil:
 		s.credentials.put(id, e, seen)
@@ -101,7 +107,7 @@ func (s *Service) readEntry(ctx context.Context, from Reader, id string, now tim
 		return nil, err
 	}
 	if e.principal.Guardrails.IsClosed(e.principal.Account) {
-		return nil, errInactive
+		return nil, closedAccount{e.principal.Account}
 	}
 	e.validUntil, e.records = now.Add(s.credentials.ageLimit(now)), read.names
 	return e, nil

@@ -14,6 +14,24 @@ import (
 // errInactive is the error of load and lookup for an inactive access key, and for a closed account. Only Authenticate distinguishes it from that for an unknown key.
 var errInactive = fmt.Errorf("%w: %w", fault.ErrNotFound, sigv4.ErrUnknownKey)
 
+// closedAccount is errInactive according to the cached guardrails.
+type closedAccount struct{ account string }
+
+func (closedAccount) Error() string { return errInactive.Error() }
+func (closedAccount) Unwrap() error { return errInactive }
+
+// wasReopened reports whether another node has reopened an account since the guardrails were cached.
+// Requests that fail authentication are not repeated with fresh caches, as denied ones are.
+func (s *Service) wasReopened(ctx context.Context, account string) bool {
+	if target, err := s.Target(ctx, account); err != nil || !target.Closed.IsZero() {
+		return false
+	}
+
+	// A corrupted record of the root also closes accounts.
+	current, _, err := s.readGuardrails(ctx, s.Reader)
+	return err == nil && !current.IsClosed(account)
+}
+
 // signedInactive rejects a request that is correctly signed with an inactive access key. It implements wire.InactiveKey.
 type signedInactive struct {
 	caller policy.Caller
