@@ -171,13 +171,13 @@ func (r *Requests) missingKeys(missing tally[keyReference]) group {
 		"Run your init script first, with aws in place of awslocal.",
 		"Or add " + terminal.Command(flags...) + " with this file:",
 		"  keys: # omit those that must not exist; asymmetric and HMAC keys need spec and usage",
-	}, strings.Split(strings.Join(slices.Compact(entries), "\n"), "\n"))
+	}, slices.Compact(entries))
 	return g
 }
 
-// seedEntry returns the lines of a key in the suggested seed file.
+// seedEntry returns the lines of a key in the suggested seed file. print indents only the first.
 func seedEntry(name string, fields []string) string {
-	return strings.Join(append([]string{"    - " + name}, fields...), "\n      ")
+	return strings.Join(append([]string{"    - " + name}, fields...), "\n        ")
 }
 
 // misplacedKeys explains keys that exist, but not where the tests have looked.
