@@ -32,7 +32,7 @@ type adminCommand struct {
 	IssuerCA      access.IssuerCA       `cmd:"" group:"accounts" name:"issuer-ca" help:"Trust an identity provider's private CA."`
 	EnclaveRoots  access.EnclaveRoots   `cmd:"" group:"accounts" help:"Show or set the trusted root CAs for Nitro Enclaves."`
 	Seed          access.SeedCommand    `cmd:"" group:"accounts" help:"Create the keys, users and roles defined in a seed file."`
-	MarkAsTest    servers.MarkAsTest    `cmd:"" group:"accounts" help:"Turn an installation into one for tests, for good."`
+	MarkAsTest    servers.MarkAsTest    `cmd:"" group:"accounts" help:"Permanently mark an installation as a test installation."`
 	SeedSchema    access.SeedSchema     `cmd:"" group:"accounts" help:"Print the JSON Schema for seed files."`
 	Explain       access.ExplainCommand `cmd:"" group:"accounts" help:"Explain why a request would be allowed or denied."`
 	Key           access.KeyCommand     `cmd:"" group:"accounts" help:"List KMS keys, show their users, or change policy or format."`

@@ -91,11 +91,11 @@ func (c *signInRevoke) report(out *operator.RevokeSessionsOutput) []string {
 		add("Warning: %s", warning)
 	}
 	if *out.Suspects > 0 {
-		add("%d of them may be unrelated, because keyward 0.4.0 did not record their origin. Applications that used "+
-			"them need new credentials.", *out.Suspects)
+		add("%d of them may be unrelated, because their origin was not recorded. "+
+			"Applications that used them need new credentials.", *out.Suspects)
 	}
 	if *out.Spared {
-		add("Warning: other accounts have sessions created by keyward 0.4.0 that may be chained to the revoked " +
+		add("Warning: other accounts have sessions of unknown origin that may be chained to the revoked " +
 			"sessions. Only administrators of those accounts or of the management account can revoke them.")
 	}
 	switch until := out.CutoffTime.UTC().Format(time.RFC3339); {

@@ -20,8 +20,8 @@ export function notifyRevoked({ Sessions, Suspects, Spared, Unnamed, SourceIdent
     ...SilentNodes,
     ofPerson && !Sessions && 'No active session matched this name. Compare the name that you entered with the user name in the event history.',
     Unnamed.length && `These users have sessions with no recorded email address. If one of these user names belongs to the person whose access you revoked, revoke that name too: ${Unnamed.join(' ')}`,
-    Suspects && `${Suspects} of the revoked sessions may be unrelated to your request. They were revoked as a precaution, because keyward 0.4.0 did not record their origin.`,
-    Spared && 'Other accounts have sessions, created by keyward 0.4.0, that may be chained from the revoked sessions. Only administrators of those accounts or of the management account can revoke the remaining sessions.',
+    Suspects && `${Suspects} of the revoked sessions may be unrelated to your request. They were revoked as a precaution, because their origin was not recorded.`,
+    Spared && 'Other accounts have sessions of unknown origin that may be chained from the revoked sessions. Only administrators of those accounts or of the management account can revoke the remaining sessions.',
   ].filter(Boolean).join(' ')
   const names = SourceIdentities?.length ? `User name in the event history: ${SourceIdentities.join(' ')}.` : ''
   notify(`Sessions revoked: ${Sessions}.`, `${names} ${remarks}`.trim(), remarks ? 'atRisk' : 'well')
