@@ -129,6 +129,8 @@ func (f *filler) fill() {
 		f.otherAccount()
 	}
 	f.bothFormats("formats", nil)
+	f.guardrails()
+	f.closedAccount()
 	if *kind == "sqlite" || *kind == "postgres" {
 		f.bothFormats("formats in the key store", f.inStore())
 		f.storeKeys()

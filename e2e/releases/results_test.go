@@ -19,6 +19,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/cloudhsmv2/types"
 	"github.com/aws/aws-sdk-go-v2/service/iam"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
+	"github.com/aws/aws-sdk-go-v2/service/organizations"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 	"github.com/aws/smithy-go"
 
@@ -137,7 +138,13 @@ func (c call) do(ctx context.Context, config aws.Config) (out map[string]any, er
 	if c.AccessKey != nil {
 		config.Credentials = credentials.NewStaticCredentialsProvider(c.AccessKey[0], c.AccessKey[1], "")
 	}
-	for _, client := range []any{kms.NewFromConfig(config), cloudhsmv2.NewFromConfig(config), iam.NewFromConfig(config), sts.NewFromConfig(config)} {
+	clients := []any{
+		kms.NewFromConfig(config), cloudhsmv2.NewFromConfig(config), iam.NewFromConfig(config), sts.NewFromConfig(config),
+	}
+	if service, operation, _ := strings.Cut(c.Operation, ":"); service == "organizations" { // IAM has the same names
+		clients, c.Operation = []any{organizations.NewFromConfig(config)}, operation
+	}
+	for _, client := range clients {
 		method := reflect.ValueOf(client).MethodByName(c.Operation)
 		if !method.IsValid() {
 			continue
