@@ -286,6 +286,7 @@ func TestRestoreUndoesGrantAndRole(t *testing.T) {
 	if err == nil || app.decrypts(ciphertext) {
 		t.Fatal("the application has kept its access")
 	}
+	p.denyRoleByGuardrail(app) // the warning must not include this denial
 
 	report := p.teamReport()
 	t.Log(p.sh("keyward doctor --all"))
@@ -298,5 +299,21 @@ func TestRestoreUndoesGrantAndRole(t *testing.T) {
 	p.sh("keyward clock advance 8d")
 	if app.decrypts(ciphertext) || p.teamReport().AfterRestore != nil {
 		t.Error("the doctor still suspects the restore after a week")
+	}
+}
+
+// denyRoleByGuardrail lets a user try to assume a role that an SCP forbids.
+func (p *patient) denyRoleByGuardrail(user member) {
+	p.t.Helper()
+
+	role := "arn:aws:iam::" + teamAccount + ":role/forbidden"
+	p.sh(`policy=$(aws organizations create-policy --type SERVICE_CONTROL_POLICY --name no-role \
+		--description '' --query Policy.PolicySummary.Id --output text --content '{"Version": "2012-10-17",
+		"Statement": [{"Effect": "Deny", "Action": "sts:AssumeRole", "Resource": "` + role + `"}]}')
+		aws organizations attach-policy --policy-id "$policy" --target-id ` + teamAccount)
+
+	input := &sts.AssumeRoleInput{RoleArn: &role, RoleSessionName: new("job")}
+	if _, err := sts.NewFromConfig(user.config()).AssumeRole(p.t.Context(), input); err == nil {
+		p.t.Fatal("the user has assumed a forbidden role")
 	}
 }

@@ -57,7 +57,7 @@ func (k *FailingKey) judgeAfterRestore(s *streak) cause {
 	now := k.rights(s.Principal, s.Name).Now
 
 	switch {
-	case k.Return == nil && !k.Restored, k.ARN == "", strings.Contains(s.ErrorMessage, "explicit deny"):
+	case k.Return == nil && !k.Restored, k.ARN == "", s.DeniedOnPurpose():
 		return ownFault
 	case now.Known() && now.Value.Allowed:
 		return ended
@@ -66,6 +66,12 @@ func (k *FailingKey) judgeAfterRestore(s *streak) cause {
 	default:
 		return maybeNotRestored
 	}
+}
+
+// DeniedOnPurpose reports whether a Deny statement or a guardrail has denied the call. Its caller
+// is therefore not just missing an Allow that a restore has removed.
+func (e *Event) DeniedOnPurpose() bool {
+	return strings.Contains(e.ErrorMessage, "explicit deny") || byGuardrail.MatchString(e.ErrorMessage)
 }
 
 // isInUse reports whether any call with the key is known to have succeeded.

@@ -35,7 +35,7 @@ type Facts struct {
 	Others     []OtherCluster
 	// Skipped becomes Report.Unchecked.
 	Skipped []Unknown
-	// HistorySince is when the events begin, if the retention or a restore has shortened them.
+	// HistorySince is when the complete history begins, if the retention or a restore has shortened it.
 	HistorySince time.Time
 	// Restore is nil unless the installation was restored in the RestoreWindow. DeniedRoles are read
 	// only then. They are the callers that cannot assume a role, and are not known to have done so.

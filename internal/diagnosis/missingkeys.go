@@ -61,7 +61,7 @@ func missingKeys(c *chain) (all []found) {
 		when, seen := "long ago", ""
 		if !c.HistorySince.IsZero() {
 			when = "before " + date(c.HistorySince)
-			seen = " since " + date(c.HistorySince) + ", when it begins"
+			seen = " since " + date(c.HistorySince)
 		}
 
 		purpose := "Bring the key back, unless it was deleted on purpose " + when + ". " + outlookAfterRestore

@@ -85,7 +85,7 @@ func (f *Facts) unseenHistory() []Unknown {
 		return nil
 	}
 	return []Unknown{Skipped(LinkCalls, "audit events before "+date(f.HistorySince),
-		"they are no longer in the database")}
+		"they have expired, or predate a restore")}
 }
 
 func retentionCommand(flags ...string) string {

@@ -48,7 +48,7 @@ func (s *search) readDeniedRoles(ctx context.Context, f *diagnosis.Facts) {
 			s.skipped.add(diagnosis.LinkCalls, check, changes.Missing.Why)
 		} else if len(changes.Value) > 0 {
 			f.Cutoffs = append(f.Cutoffs, diagnosis.Cutoff{Role: roleOf(calls[0]), Calls: calls, Changes: changes})
-		} else if s.restore != nil && s.isStillDenied(ctx, calls[0]) {
+		} else if s.restore != nil && !calls[0].DeniedOnPurpose() && s.isStillDenied(ctx, calls[0]) {
 			f.DeniedRoles = append(f.DeniedRoles, diagnosis.Denial{Principal: calls[0].Principal, Resource: roleOf(calls[0])})
 		}
 	}
