@@ -67,6 +67,7 @@ type Config struct {
 	Endpoint string                                  // URL that the clients call, for the configuration of cloudhsm-cli
 	Subnets  func(context.Context) ([]string, error) // returns the IDs of the cluster's subnets
 	HSMs     HSMs
+	Remote   bool   // the caller may be on a host that cannot reach the HSMs
 	Data     string // the installation's data directory
 	Dir      string // for the operator's files; Data has a place for them if it is empty
 	// Deliver, if set, receives the password of the cluster's administrator, and no files are written.
@@ -362,6 +363,10 @@ func (b *builder) initialize(ctx context.Context, id *string) error {
 		return err
 	}
 	if cluster.State == hsmtypes.ClusterStateUninitialized {
+		if err := b.requireReach(ctx, cluster); err != nil {
+			return err
+		}
+
 		signed, err := signRequest(b.state.CACert, b.state.CAKey, aws.ToString(cluster.Certificates.ClusterCsr))
 		if err != nil {
 			return err

@@ -56,10 +56,10 @@ func (c *CreateKeyStore) Run(ctx context.Context, env target.Env) error {
 		Name: c.Name, Count: c.Hsms,
 		KMS: kms.NewFromConfig(i.Config), CloudHSM: cloudhsmv2.NewFromConfig(i.Config), Endpoint: *i.Config.BaseEndpoint,
 		Subnets: func(ctx context.Context) ([]string, error) { return defaultSubnets(ctx, i.Config) },
-		HSMs:    &remoteHSMs{config: i.Config}, Progress: progress.Begin, Log: log,
+		HSMs:    &remoteHSMs{config: i.Config}, Remote: true, Progress: progress.Begin, Log: log,
 	})
 	if err != nil {
-		return cli.Hinted(fmt.Errorf("creating key store %s: %w", c.Name, err), "rerun the command to resume")
+		return cli.Hinted(fmt.Errorf("creating key store %s: %w", c.Name, err), c.resumeHint(err))
 	}
 	store, err := kms.NewFromConfig(i.Config).DescribeCustomKeyStores(ctx, &kms.DescribeCustomKeyStoresInput{CustomKeyStoreName: &c.Name})
 	if err != nil {
@@ -73,7 +73,26 @@ func (c *CreateKeyStore) Run(ctx context.Context, env target.Env) error {
 	}
 	_, err = fmt.Fprintf(env.Stdout, "%s is connected. To create a key in it:\n%s\n", terminal.Visible(c.Name),
 		terminal.Command("aws", "kms", "create-key", "--origin", "AWS_CLOUDHSM", "--custom-key-store-id", aws.ToString(store.CustomKeyStores[0].CustomKeyStoreId)))
+	c.remindOfPassword(env)
 	return err
+}
+
+func (c *CreateKeyStore) resumeHint(err error) string {
+	if errors.Is(err, provision.ErrOutOfReach) && c.To != "" {
+		return "copy the directory " + terminal.Visible(c.To) +
+			" to a host that runs HSMs, and rerun the command there with the same credentials"
+	}
+	return "rerun the command to resume"
+}
+
+func (c *CreateKeyStore) remindOfPassword(env target.Env) {
+	path := filepath.Join(c.To, provision.PasswordFile)
+	if _, err := os.Stat(path); c.To == "" || err != nil { // somebody else may have created the store
+		return
+	}
+
+	_, _ = fmt.Fprintf(env.Stderr, "Copy %s to your password manager. "+
+		"Some repairs require it, and backups do not contain it.\n", terminal.Visible(path))
 }
 
 // build decides where the secrets and the progress go.
