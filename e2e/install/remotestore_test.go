@@ -16,7 +16,7 @@ import (
 func TestCreateKeyStoreFromAnotherHost(t *testing.T) {
 	needRoot(t)
 	m := connectMachines(t)
-	binary := keywardtest.Binary(t)
+	binary := keywardtest.BinaryForContainer(t)
 	dir := t.TempDir()
 	data := filepath.Join(dir, "data")
 
@@ -25,7 +25,7 @@ func TestCreateKeyStoreFromAnotherHost(t *testing.T) {
 	server.waitFor("is ready")
 
 	create := "env HOME=" + dir + " " + binary + " admin create-key-store Search --to " + dir + "/search\n"
-	states := m.shell(t, data, "unset KEYWARD_DATA; fails "+create+
+	states := m.shell(t, data, "\nunset KEYWARD_DATA\nfails "+create+
 		"aws cloudhsmv2 describe-clusters --query 'Clusters[].State' --output text")
 	if !strings.HasSuffix(states, "\nUNINITIALIZED\n") {
 		t.Fatalf("the cluster must stay uninitialized, so that nobody else can activate it:\n%s", states)
