@@ -98,6 +98,10 @@ func (r *run) turnGreen() {
 			return nil
 		}
 		r.awaitHsms() // the doctor would replace one that is about to return
+		if strings.Contains(trouble.Error(), `"KeyMaterialLost"`) {
+			r.backUp() // by its runbook, the alert resolves with the next backup after the repair
+		}
+
 		k, err := r.examine()
 		_, undeleted := r.deleteSurplusHsm(k)
 		return errors.Join(trouble, err, undeleted, r.followSteps(k.Repair), r.forgetReplaced(trouble.Error()))
