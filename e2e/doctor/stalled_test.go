@@ -37,8 +37,9 @@ func TestStalledHsm(t *testing.T) {
 	var victim keywardtest.HSM
 	var report diagnosis.KeyStore
 	wait.Within(t, 2*time.Minute, "the finding", func() bool {
-		// A leader that cannot write exits instead, and then it is another HSM's turn.
-		if hsms := i.HSMs(); len(hsms) == 2 && !slices.Contains(hsms, victim) {
+		// A leader that cannot write exits instead, and then it is another HSM's turn. So does
+		// a follower during an election, which is over once a key can be created.
+		if hsms := i.HSMs(); len(hsms) == 2 && !slices.Contains(hsms, victim) && createKey() == nil {
 			victim = hsms[slices.IndexFunc(hsms, func(h keywardtest.HSM) bool { return h.ID != victim.ID })]
 			must.Do(t, unix.Prlimit(victim.PID, unix.RLIMIT_FSIZE, &unix.Rlimit{}, nil))
 		}
