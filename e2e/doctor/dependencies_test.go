@@ -84,7 +84,7 @@ func TestReportStatesItsScope(t *testing.T) {
 	elsewhere := c.Config()
 	elsewhere.Region = "eu-west-1"
 	encrypt(t, elsewhere, alias, "a", 2, "NotFoundException")
-	c.expect(t, 0, nil, nil, "in account 111122223333, Region us-east-1", "Region eu-west-1: 2 requests failed")
+	c.expect(t, 0, nil, nil, "in account 111122223333, Region us-east-1", "--region eu-west-1")
 
 	local, variables := user(t, c.Installation, "local", `{"Version": "2012-10-17", "Statement": [{
 		"Effect": "Allow", "Action": ["kms:*", "cloudtrail:*"], "Resource": "*",

@@ -37,9 +37,15 @@ func checkedScope(r diagnosis.Report) string {
 	return " in account " + cmp.Or(r.Account, "unknown") + ", Region " + r.Region
 }
 
+// shownScopes limits the commands for healthy scopes, because most teams have some rejected requests.
+const shownScopes = 3
+
 // otherScopeSections has a section for each other account and Region that reports a failure.
 func (p *printer) otherScopeSections(r diagnosis.Report) (all []section) {
-	failing, quiet := partition(r.OtherScopes, diagnosis.ScopeSummary.Fails)
+	failing, others := partition(r.OtherScopes, diagnosis.ScopeSummary.Fails)
+	cleared, quiet := partition(others, func(s diagnosis.ScopeSummary) bool {
+		return s.Status == diagnosis.StateWell
+	})
 
 	for _, other := range failing {
 		all = append(all, section{
@@ -52,6 +58,17 @@ func (p *printer) otherScopeSections(r diagnosis.Report) (all []section) {
 				p.command("             ", doctorCommand(p.data, other.Account, other.Region))
 			},
 		})
+	}
+
+	if len(cleared) > 0 {
+		all = append(all, section{state: diagnosis.LabelRemark, print: func() {
+			p.paragraph()
+			p.heading("elsewhere", diagnosis.LabelRemark, fmt.Sprintf(
+				"requests failed in %s, but no problem was found. For details:", countScopes(len(cleared))))
+			for _, other := range cleared[:min(len(cleared), shownScopes)] {
+				p.command("             ", doctorCommand(p.data, other.Account, other.Region))
+			}
+		}})
 	}
 
 	if len(quiet) > 0 {

@@ -53,6 +53,7 @@ func TestGoodVerdictNamesItsScope(t *testing.T) {
 	hostile := diagnosis.UnusableKeyStore{Id: "cks-1", Name: "\x1b[2J", Problem: "is DISCONNECTED"}
 	failing := diagnosis.ScopeSummary{Account: team.Account, Region: team.Region}
 	failing.UnusableKeyStores = append(failing.UnusableKeyStores, hostile)
+	cleared := []diagnosis.ScopeSummary{{Account: team.Account, FailedCalls: 2, Status: diagnosis.StateWell}}
 
 	for name, c := range map[string]struct {
 		report  diagnosis.Report
@@ -62,6 +63,7 @@ func TestGoodVerdictNamesItsScope(t *testing.T) {
 		"only scope":   {},
 		"quiet team":   {diagnosis.Report{OtherScopes: []diagnosis.ScopeSummary{{Account: team.Account}}}, true, "doctor --all"},
 		"failing team": {diagnosis.Report{OtherScopes: []diagnosis.ScopeSummary{failing}}, true, "--account " + team.Account},
+		"cleared team": {diagnosis.Report{OtherScopes: cleared}, true, "--account " + team.Account},
 		"unlisted":     {diagnosis.Report{Unchecked: []diagnosis.Unknown{{Link: diagnosis.CheckScopes}}}, true, ""},
 	} {
 		c.report.Account = home.Account
