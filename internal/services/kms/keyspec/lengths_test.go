@@ -42,7 +42,7 @@ func taken(a types.SigningAlgorithmSpec) map[types.MessageType]map[int]bool {
 	case a == types.SigningAlgorithmSpecEd25519Sha512:
 		return map[types.MessageType]map[int]bool{raw: nil, digest: none, mu: none}
 	case a == types.SigningAlgorithmSpecEd25519PhSha512:
-		return map[types.MessageType]map[int]bool{raw: none, digest: of64, mu: none}
+		return map[types.MessageType]map[int]bool{raw: nil, digest: of64, types.MessageTypePreHash: of64, mu: none}
 	default:
 		return map[types.MessageType]map[int]bool{raw: nil, digest: {hashOf(string(a)).Size(): true}, mu: none}
 	}
