@@ -68,7 +68,7 @@ func TestUnreachableServer(t *testing.T) {
 		"database":            {"192.0.2.1", "192.0.2.2"},
 	} {
 		t.Run(servers, func(t *testing.T) {
-			config, err := parseURL("postgres://postgres@" + servers + "/postgres")
+			config, err := parseURL("postgres://postgres@" + servers + "/postgres?sslmode=disable")
 			if err != nil {
 				t.Fatal(err)
 			}
