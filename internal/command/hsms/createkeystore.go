@@ -91,8 +91,8 @@ func (c *CreateKeyStore) remindOfPassword(env target.Env) {
 		return
 	}
 
-	_, _ = fmt.Fprintf(env.Stderr, "Copy %s to your password manager. "+
-		"Some repairs require it, and backups do not contain it.\n", terminal.Visible(path))
+	_, _ = fmt.Fprintf(env.Stderr, "Copy %s to your password manager, because some repairs require it.\n",
+		terminal.Visible(path))
 }
 
 // build decides where the secrets and the progress go.
