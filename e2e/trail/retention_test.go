@@ -170,7 +170,10 @@ func (s *busySite) requireShortHistory(before time.Time) {
 
 	var report diagnosis.Report
 	s.decode("keyward doctor --json || [ $? = 3 ]", &report)
-	if since := access.CountedSince.Format("2006-01-02 15:04"); !strings.Contains(fmt.Sprint(report.Unchecked), since) {
+
+	// The time alone is no proof: another line has the time of the restored backup.
+	since := access.CountedSince.Format("2006-01-02 15:04")
+	if !strings.Contains(fmt.Sprint(report.Unchecked), "before "+since) {
 		s.t.Errorf("the doctor does not say that it sees events only since %s: %+v", since, report.Unchecked)
 	}
 }
