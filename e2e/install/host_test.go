@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -167,7 +168,8 @@ func (h host) onTerminal(script string) *dialog {
 	cmd := h.command(newShell + script)
 	terminal := must.Get(pty.StartWithSize(cmd, &pty.Winsize{Rows: 50, Cols: 200}))
 
-	timeout := time.AfterFunc(startTime, func() { _ = cmd.Process.Kill() })
+	// A read ends only when no process has the terminal open, so this kills the whole group.
+	timeout := time.AfterFunc(startTime, func() { _ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) })
 	h.t.Cleanup(func() {
 		timeout.Stop()
 		_ = terminal.Close()
