@@ -89,6 +89,7 @@ func TestRestoreAfterRehearsal(t *testing.T) {
 func TestRepeatedRestoreOfFile(t *testing.T) {
 	h := newUnpackagedHost(t, newNetwork(t))
 	h.sh(startOriginal + `back_up --to /srv/backups/old.kwb
+		sleep 1 # A backup's date is rounded. In doubt, a restore counts a key of that second as deleted.
 		add_key first; back_up --to /srv/backups/nightly.kwb`)
 
 	// The operator may choose an older file, and repeat that command.
