@@ -142,7 +142,11 @@ func (b backups) killAtStatement(statement, database string, args func(database 
 func (b backups) restoreWithDatabase(server *postgrestest.Server) (data string) {
 	b.t.Helper()
 	database := server.Database(b.t, "")
-	restore := []string{"admin", "restore", "original.kwb", "--data", "copied", "--database", database, "--passphrase-file", "passphrase"}
+	restore := []string{
+		"admin", "restore", "original.kwb", "--data", "copied", "--database", database,
+		"--passphrase-file", "passphrase",
+		"--allow-revoked-access", // the key store is disconnected in the nodes' newer backups
+	}
 	steps := []func() bool{
 		func() bool { return exists(b.path("copied/keyward.db")) },
 		func() bool { return exists(b.path("copied/root.key")) },
